@@ -43,18 +43,10 @@ _MAX_STACK_NAME = 255
 class BundleStorage:
     """Handles uploads on the leader. `run` collects unused bundles."""
 
-    def __init__(
-        self,
-        controller: Controller,
-        seal: Callable[[bytes], bytes],
-        clock: Clock,
-        trim_histories: Callable[[Transaction], None],
-    ) -> None:
-        """`trim_histories` deletes surplus revisions when the store is full, which frees their bundles."""
+    def __init__(self, controller: Controller, seal: Callable[[bytes], bytes], clock: Clock) -> None:
         self._controller = controller
         self._seal = seal
         self._clock = clock
-        self._trim_histories = trim_histories
         self._writing = asyncio.Lock()
         """Held across store writes, so that an upload cannot rely on a chunk that is being deleted."""
         self._deleted_bytes = 0
@@ -74,7 +66,6 @@ class BundleStorage:
         try:
             return await self._store(request, received, uploader)
         except OverShare:
-            await self._controller.submit(self._trim_histories)
             await self.collect()
             return await self._store(request, received, uploader)
 

@@ -31,6 +31,7 @@ from manager.nodes.disk_survey import DiskSurvey
 from manager.query import cluster_of
 from manager.releases import edits
 from manager.releases.handlers.pinning import ImagePinning
+from manager.releases.history import trim_histories
 from manager.releases.restores import definition as restores
 from manager.secrets.changes import update_labels
 from manager.services import desired
@@ -214,7 +215,9 @@ class ObjectService:
                     tx, obj, take_over=request.take_over, new_repository=request.new_repository
                 )
             case Cluster() if spec.cluster is not None:
-                return change_settings(tx, obj, spec.cluster, self.factory, self.manager)
+                changed = change_settings(tx, obj, spec.cluster, self.factory, self.manager)
+                trim_histories(tx)
+                return changed
             case Volume():
                 return volume_handlers.stage_update(tx, obj, request, access)
             case Secret() if spec.secret is not None:

@@ -29,7 +29,6 @@ from manager.networks.allocator import Allocator
 from manager.networks.data_path.encryption_switch import DataPathService
 from manager.notifications.protection import report_openings
 from manager.releases.git.follower import GitFollower, Workspace
-from manager.releases.history import trim_histories
 from manager.releases.supervisor import RevisionSupervisor
 from manager.scheduler.scheduler import Scheduler
 from manager.secrets.stack_maskers import StackMaskers
@@ -119,4 +118,4 @@ class LeaderParts:
         )
         self.follower = GitFollower(controller, factory, clock, workspace)
         self.data_path = DataPathService(controller, clock, dispatcher.peers.reports)
-        self.bundles = BundleStorage(controller, factory.seal, clock, trim_histories)
+        self.bundles = BundleStorage(controller, factory.seal, clock)

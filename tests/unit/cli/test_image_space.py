@@ -27,6 +27,8 @@ def test_old_revisions_are_told_from_what_services_need(swarm, project):
         swarm("deploy")
     held = {hold["cause"]: hold["images"] for hold in swarm.objects(list_holds)}
     assert held == {"service": [pinned(2), pinned(3)], "history": [pinned(1)]}
+    swarm("swarm", "update", "--stack-history-limit", "2")
+    assert [hold["cause"] for hold in swarm.objects(list_holds)] == ["service"]
 
 
 @pytest.mark.parametrize(

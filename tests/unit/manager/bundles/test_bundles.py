@@ -12,6 +12,7 @@ from deployer.binds.bundles import pack, upload
 from engine_api.structs import service_spec, service_spec_json
 from manager.bundles import storage
 from manager.bundles.fetching import read_bundle
+from manager.releases.history import trim_histories
 from node_agent.bundles.cache import BundleCache
 from pyswarm.api import (
     CreateRequest,
@@ -90,6 +91,7 @@ class Rig:
     async def keep_revisions(self, count):
         cluster = self.leader.controller.state.view.cluster
         await self.leader.put(replace(cluster, spec=replace(cluster.spec, stack_history_limit=count)))
+        await self.leader.controller.submit(trim_histories)
 
 
 @pytest.fixture
