@@ -9,7 +9,6 @@ from pyswarm.identity.stack_names import stack_of
 from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.rules.tasks.states import ended_at
 from pyswarm.rules.tasks.stopping import describe_kill, kill_warning
-from pyswarm.status.risks import RiskCode
 lazy from pyswarm.api import RemoveStackRequest
 lazy from pyswarm.client import Client
 
@@ -42,9 +41,6 @@ async def fetch_kept(client: Client, request: RemoveStackRequest) -> list[str]:
     return []
 
 
-def show_kept(kept: Sequence[str], request: RemoveStackRequest) -> None:
+def show_kept(kept: Sequence[str]) -> None:
     for text in kept:
         warn(f"Kept {text[0].lower()}{text[1:]}".replace("`", ""))
-    if kept and not request.volumes:
-        warn(f"To bring the stack back, repeat its deploy with `--accept {RiskCode.VARIABLES_INHERITED}`.")
-        warn(f"`pyswarm stack rm --volumes {request.stack}` deletes its data and variables.")

@@ -12,7 +12,6 @@ from manager.data.replacements import refreshes
 from manager.data.risks import (
     arrival_risks,
     data_risks,
-    deletion_risks,
     mount_risks,
     operation_risks,
     password_risks,
@@ -41,7 +40,6 @@ ROWS: Sequence[Callable[[Staged], Iterable[Reason]]] = (
     arrival_risks.find_unreadable_arrivals,
     version_risks.find_changed_c_libraries,
     data_risks.find_discarded_data,
-    deletion_risks.find_purged_data,
     data_risks.find_foreign_volumes,
     mount_risks.find_left_data,
     project_risks.find_left_databases,

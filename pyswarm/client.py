@@ -578,6 +578,10 @@ class Client:
         request = api.RemoveRequest(kind=kind, ref=ref, force=force, for_good=for_good)
         await self._send_write(methods.REMOVE, request)
 
+    async def purge_stack(self, stack: str) -> None:
+        """Permanently delete a stack's restore points, except its backups."""
+        await self._send_write(methods.REMOVE, api.RemoveRequest(kind="stack", ref=stack, for_good=True))
+
     # ------------------------------------------------------------------------------ stacks, cluster
 
     async def deploy(self, request: api.DeployRequest) -> api.DeployResponse:
@@ -688,6 +692,11 @@ class Client:
             reveal=reveal,
             replaces=replaces,
         )
+        return await self._send_write(methods.ROLLBACK_STACK, request, timeout=300)
+
+    async def restore_code(self, code: api.RestoredCode) -> api.DeployResponse:
+        """Carry out a restore whose plan replaces no data."""
+        request = api.RollbackStackRequest(stack=code.stack, code=code)
         return await self._send_write(methods.ROLLBACK_STACK, request, timeout=300)
 
     async def builds(self) -> tuple[api.RunningBuild, ...]:

@@ -167,7 +167,7 @@ async def ps(
     "-v",
     "--volumes",
     is_flag=True,
-    help="Also delete its volumes, kept data, variables and images. Backups stay.",
+    help="Also remove its volumes and variables. Backups stay.",
 )
 @click.option("--timeout", type=DURATION, help="Give up waiting after this time, with exit code 1.")
 @risk_options
@@ -176,7 +176,9 @@ async def ps(
 async def remove(
     client: Client, names: tuple[str, ...], detach: bool, volumes: bool, timeout: float | None
 ) -> None:
-    """Remove one or more stacks, and wait until their tasks have stopped."""
+    """Remove one or more stacks, and wait until their tasks have stopped.
+
+    For seven days, `pyswarm stack restore` brings a stack back."""
     for name in names:
         check_name(name)
     await client.expect(RemoveStackRequest(stack=name, volumes=volumes) for name in names)
@@ -196,7 +198,7 @@ async def remove(
         removed.append(name)
         if name in previews:
             warn("It is a preview, so its volumes and variables are deleted too")
-        show_kept(kept, request)
+        show_kept(kept)
     if not detach:
         async with reporting_kills(client, removed):
             for name in removed:

@@ -13,17 +13,30 @@ lazy from pyswarm.client import Client
 @click.command()
 @click.argument("refs", nargs=-1, metavar="[VOLUME|ID]...")
 @click.option("-a", "--all", "everything", is_flag=True, help="Delete the restore points of all volumes.")
+@click.option(
+    "--stack",
+    metavar="NAME",
+    help="Delete the restore points of this stack. A removed one also loses its history, variables and key.",
+)
 @click.option("-f", "--force", is_flag=True, help="Do not prompt for confirmation.")
 @works_locally
 @frees_space
 @connected
-async def purge(client: Client, refs: tuple[str, ...], everything: bool, force: bool) -> None:
+async def purge(
+    client: Client, refs: tuple[str, ...], everything: bool, stack: str | None, force: bool
+) -> None:
     """Delete restore points for good, and free their space on the nodes.
 
     Name a volume, which may have been removed, or one ID from `pyswarm volume backups`. Volumes and the backups at a
     destination stay."""
-    if everything == bool(refs):
-        raise click.UsageError("specify either volumes and IDs, or --all")
+    if sum(map(bool, (refs, everything, stack))) != 1:
+        raise click.UsageError("specify either volumes and IDs, --stack or --all")
+    if stack:
+        loss = f"the restore points of {stack} for good, and a removed stack's history, variables and key."
+        if pruning.confirmed(loss, force):
+            await client.purge_stack(stack)
+            click.echo(stack)
+        return
     points = select_restore_points(await client.volumes(), refs)
     listed = "".join(f"\n  {point.id[:8]}  {title_of(point)} ({cause_of(point)})" for point in points)
     if not points or not pruning.confirmed(f"these restore points for good:{listed}", force):

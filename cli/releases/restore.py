@@ -40,7 +40,7 @@ async def restore(
     """Return a stack's code and data to an earlier time, by default the newest that can be reached.
 
     `pyswarm stack backups` lists the times. The stack runs until its data is ready, and then pauses for the switch.
-    What it replaces is kept."""
+    What it replaces is kept. A removed stack comes back for seven days."""
     if at is not None and undo:
         raise click.UsageError("specify either --at or --undo")
     if source is not None and undo:

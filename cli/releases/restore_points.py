@@ -23,7 +23,7 @@ from pyswarm.rules.stacks.names import check_name
 lazy from pyswarm.client import Client
 
 BACKUPS = Layout(
-    columns=("Time", "Kind", "Revision", "Volumes", "Notes"),
+    columns=("Time", "Kind", "Revision", "Volumes", "Place", "Expires", "Notes"),
     others=("ID", "At", "Until", "Cause", "Omitted"),
     quiet="Time",
 )
@@ -35,10 +35,10 @@ BACKUPS = Layout(
 @quiet_option("Only display times.")
 @read_only
 async def backups(client: Client, name: str, format: str, quiet: bool) -> None:
-    """List the times that a stack can be restored to.
+    """List a stack's restore points, newest first.
 
-    These are its backups, its checkpoints from before deploys, and the data that was replaced, newest first. Within
-    the range of a `log`, its database can return to any second. The stack may have been removed.
+    These are its backups, its checkpoints from before deploys, the data that was replaced, and its removal. Within
+    the range of a `log`, its database can return to any second.
     """
     check_name(name)
     listing = await client.restore_points(name)
@@ -62,9 +62,11 @@ def _point_row(point: RestorePoint, titles: Mapping[str, str]) -> Row:
         Time=format_time(point.at),
         At=_rfc3339(point.at),
         Until="",
-        Kind=point.kind,
+        Kind=wording.describe_kind(point),
         Revision=str(point.revision or "-"),
         Volumes=", ".join(titles.get(volume.name, volume.name) for volume in point.volumes),
+        Place=point.place,
+        Expires=wording.describe_expiry(point),
         Notes=wording.describe_restore_point(point),
         Cause=point.cause,
         Omitted=", ".join(map(describe_omission, point.omitted)),
@@ -81,6 +83,8 @@ def _range_row(log: LogRange, titles: Mapping[str, str]) -> Row:
         Kind="log",
         Revision="-",
         Volumes=titles.get(log.volume, log.volume),
+        Place="the backup destination",
+        Expires="by point_in_time",
         Notes=wording.describe_range(log),
         Cause="",
         Omitted="",

@@ -5,13 +5,13 @@ from dataclasses import replace
 
 from manager.core.planner import Transaction
 from manager.core.state import View
+from manager.data.restore_points.definitions import list_all_revisions
 from pyswarm.errors import Invalid
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import (
     ChunkSummary,
     Object,
     Service,
-    StackDefinition,
     StackRevision,
     StoredBundle,
     Task,
@@ -33,9 +33,8 @@ def bundles_of_node(view: View, node_id: str) -> set[str]:
 
 
 def unused_bundles(view: View, now: float) -> list[StoredBundle]:
-    """Return the bundles that no upload, revision, moment, service, previous spec or live task needs."""
-    recorded = {id for revision in view.all(StackRevision) for id in revision.bundles}
-    recorded.update(id for definition in view.all(StackDefinition) for id in definition.revision.bundles)
+    """Return the bundles that no upload, revision, restore point, service, previous spec or live task needs."""
+    recorded = {id for revision in list_all_revisions(view) for id in revision.bundles}
     candidates = [b for b in view.all(StoredBundle) if b.id not in recorded and b.reserved_until <= now]
     if not candidates:
         return []

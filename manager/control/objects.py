@@ -36,7 +36,7 @@ from manager.releases.restores import definition as restores
 from manager.secrets.changes import update_labels
 from manager.services import desired
 from manager.services import handlers as service_handlers
-from manager.stacks import removal
+from manager.stacks import purging, removal
 from pyswarm.api import (
     ALL_RISKS,
     CreateRequest,
@@ -293,6 +293,9 @@ class ObjectService:
         return RisksResponse(risks=mutation.risks)
 
     def stage_remove(self, tx: Transaction, request: RemoveRequest) -> None:
+        if request.kind == "stack" and request.for_good:
+            purging.purge(tx, request.ref)
+            return
         kind = query.kind_named(request.kind)
         id = query.find(tx.view, kind, request.ref, tx.sees).id
         removal.remove(tx, kind, id, force=request.force, for_good=request.for_good)

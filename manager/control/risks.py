@@ -107,7 +107,6 @@ class RiskService:
             releases[-1].stack if releases else "",
             disks,
             request=releases[-1] if releases and isinstance(releases[-1], DeployRequest) else None,
-            purged=[removal.stack for removal in removals if removal.volumes],
             removed_stacks=[removal.stack for removal in removals],
         )
         tx.risks = risks.find(staged)

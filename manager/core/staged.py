@@ -39,8 +39,6 @@ class Staged:
     """The images that a deploy will build after this dry run."""
     request: DeployRequest | None = None
     """The deploy that the transaction stages, if a client has sent one. It says where the specs' values came from."""
-    purged: Collection[str] = ()
-    """The stacks that the transaction removes with their data."""
     removed_stacks: Collection[str] = ()
     """The stacks that the transaction removes. Only a plan has them."""
 
@@ -62,8 +60,9 @@ class Staged:
 
     def find_restore(self) -> StackRevision | None:
         """Return the revision with which this change returns a stack and its data to an earlier time, if it does."""
-        new = (after for before, after in self.changed(StackRevision) if after and before is None)
-        return next((revision for revision in new if revision.restored_to), None)
+        new = [after for before, after in self.changed(StackRevision) if after and before is None]
+        # A removed stack's history comes back first.
+        return next((revision for revision in reversed(new) if revision.restored_to), None)
 
     @property
     def view(self) -> View:

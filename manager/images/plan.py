@@ -4,6 +4,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping
 
 from manager.core.state import Changed, View
+from manager.data.restore_points.definitions import list_all_revisions
 from pyswarm.api.node_commands import CollectImages, ImageHold
 from pyswarm.errors import Invalid
 from pyswarm.identity.stack_kinds import KEEPS_IMAGE_COPIES
@@ -16,19 +17,14 @@ from pyswarm.specs import ServiceSpec
 COPIES = 2
 
 
-def _revisions(view: View) -> list[StackRevision]:
-    """Return the revisions of all histories, and those that restore points have outlasted."""
-    return [*view.all(StackRevision), *(definition.revision for definition in view.all(StackDefinition))]
-
-
 def recorded_images(view: View) -> set[str]:
     """Return the pinned images of all revisions. Only a pinned image can be copied between nodes."""
-    return {image for revision in _revisions(view) for image in revision.images if "@" in image}
+    return {image for revision in list_all_revisions(view) for image in revision.images if "@" in image}
 
 
 def needed_images(view: View) -> set[str]:
     """Return the images of all revisions, and of the current and previous version of all services and containers."""
-    images = {image for revision in _revisions(view) for image in revision.images}
+    images = {image for revision in list_all_revisions(view) for image in revision.images}
     return images.union(*map(_service_images, view.services()))
 
 
@@ -40,7 +36,7 @@ def list_holds(view: View, saved: Collection[str] = ()) -> list[ImageHold]:
     defined = {image for definition in view.all(StackDefinition) for image in definition.revision.images}
     of_backups = (past & defined) - protected_images(view)
     by_stack = defaultdict[str, set[str]](set)
-    for revision in _revisions(view):
+    for revision in list_all_revisions(view):
         by_stack[revision.stack] |= past.intersection(revision.images) - of_backups
     holds = [
         ImageHold(cause="service", stack="", images=sorted(live)),

@@ -7,7 +7,7 @@ from manager.core.factory import ObjectFactory
 from manager.core.planner import Transaction
 from manager.core.staged import Staged
 from manager.data.restore_points.recording import leave_restore_points
-from manager.releases import contents, history, order, scope
+from manager.releases import contents, history, order, removals, scope
 from manager.releases.views import RevisionScope, updated
 from manager.stacks import variables
 from pyswarm.identity.stack_names import stack_of
@@ -17,6 +17,7 @@ from pyswarm.objects import (
     Service,
     StackRevision,
 )
+from pyswarm.rules.stacks.revisions import current
 from pyswarm.status.risks import name_refusing
 
 SAME_DEPLOY_WINDOW = 30.0
@@ -72,11 +73,6 @@ def _record_edit(
 ) -> None:
     order.refuse_during_pre_deploy(tx.view, stack)
     content = contents.snapshot(tx.view, stack)
-    if not content.services:
-        _pause_repository(tx, stack)
-        if not _was_deployed(tx.view.revisions(stack)):
-            _forget(tx, stack)
-            return
     before = history.baseline(tx, factory, stack, services_before)
     changed = scope.changed_services(before.running, contents.specs_by_name(content))
     revision = StackRevision(
@@ -89,12 +85,29 @@ def _record_edit(
         accepted_risks=name_refusing(tx.risks),
     )
     revisions = tx.view.revisions(stack)
-    if not revisions or not _continues(revisions[-1], revision):
+    is_merged = bool(revisions) and _continues(revisions[-1], revision)
+    if contents.specs_by_name(content).keys().isdisjoint(changed):
+        # Removals join only removals, so that the revision before them has the whole stack.
+        is_merged = is_merged and before.recorded.keys().isdisjoint(revisions[-1].changed)
+    if is_merged:
+        revision = _merged(revisions[-1], history.successor(tx, revision, before, content))
+        tx.put(history.with_content(factory, revision, content))
+        order.note_change(tx, revision)
+    else:
         history.record(tx, factory, revision, before, content)
-        return
-    revision = _merged(revisions[-1], history.successor(tx, revision, before, content))
-    tx.put(history.with_content(factory, revision, content))
-    order.note_change(tx, revision)
+    if not content.services:
+        _end_stack(tx, factory, stack, current(revisions[:-1] if is_merged else revisions))
+
+
+def _end_stack(tx: Transaction, factory: ObjectFactory, stack: str, live: StackRevision | None) -> None:
+    """Handle the removal of a stack's last service. Docker's client removes its secrets next."""
+    if not tx.view.stack(stack).preview:
+        removals.record(tx, factory, stack, live)
+    _pause_repository(tx, stack)
+    if not _was_deployed(tx.view.revisions(stack)):
+        for revision in tx.view.revisions(stack):
+            tx.delete(revision)
+        order.note_removal(tx, stack)
 
 
 def _was_deployed(revisions: Sequence[StackRevision]) -> bool:
@@ -102,12 +115,6 @@ def _was_deployed(revisions: Sequence[StackRevision]) -> bool:
 
     A stack that only Docker's client has made has none, and ends with its last service, as in Swarm."""
     return any(revision.trigger in ("deploy", "web", "git") for revision in revisions)
-
-
-def _forget(tx: Transaction, stack: str) -> None:
-    for revision in tx.view.revisions(stack):
-        tx.delete(revision)
-    order.note_removal(tx, stack)
 
 
 def _pause_repository(tx: Transaction, stack: str) -> None:

@@ -5,12 +5,13 @@ Those variables stay stored, because the data that the removal keeps may need th
 from collections.abc import Iterator
 
 from manager.core.factory import ObjectFactory
-from manager.core.sealed import inputs_of
+from manager.core.sealed import inputs_of, unpack
 from manager.core.staged import Staged
 from manager.core.state import View
-from pyswarm.api import DeployRequest
+from pyswarm.api import DeployRequest, StackSources
 from pyswarm.identity.stack_names import owner_of, shared_name
 from pyswarm.objects import Reason, Volume
+from pyswarm.rules.volumes.kept_data import is_kept
 from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.rules.volumes.volume_writers import mounts_volume
 from pyswarm.status.risks import RiskCode, new_risk
@@ -41,10 +42,9 @@ def find_inherited(staged: Staged) -> Iterator[Reason]:
         return
     for owner, names in select_used(staged.view, staged.factory, request).items():
         kept = _list_kept_volumes(staged, owner)
-        if any(mounts_volume(spec, volume) for spec in request.services for volume in kept):
-            # Files that mount the old data and ask for a generated password can only mean that data's password.
-            names = [name for name in names if name not in request.release.sources.recipe_variables]
-        if names:
+        # The old data needs the old values, and whoever mounts it can read more than they would tell.
+        mounts_old_data = any(mounts_volume(spec, volume) for spec in request.services for volume in kept)
+        if names and not (mounts_old_data or _has_same_files(staged, owner, request.release.sources)):
             yield new_risk(
                 RiskCode.VARIABLES_INHERITED,
                 _describe(owner, names, kept),
@@ -53,9 +53,25 @@ def find_inherited(staged: Staged) -> Iterator[Reason]:
             )
 
 
-def _list_kept_volumes(staged: Staged, stack: str) -> list[Volume]:
-    created = {after.id for before, after in staged.changed(Volume) if after and before is None}
-    return [volume for volume in staged.view.stack(stack).members(Volume) if volume.id not in created]
+def _has_same_files(staged: Staged, stack: str, sources: StackSources) -> bool:
+    """Return whether the deploy repeats the last one of the removed stack."""
+    definitions = staged.view.stack(stack).definitions[-1:]
+    earlier = filter(None, (unpack(staged.factory, last.revision.content).sources for last in definitions))
+    return any(_read_files(old) == _read_files(sources) for old in earlier)
+
+
+def _read_files(sources: StackSources) -> list[bytes]:
+    return [file.data for file in sources.files if file.kind == "file"]
+
+
+def _list_kept_volumes(staged: Staged, name: str) -> list[Volume]:
+    """Return the volumes that the removed stack has left, without those that its successor has made."""
+    stack = staged.view.stack(name)
+    removed_at = max((definition.removed_at for definition in stack.definitions), default=0.0)
+    since = next((each.started_at for each in stack.revisions if each.started_at > removed_at), staged.tx.now)
+    return [
+        volume for volume in stack.members(Volume) if volume.meta.created_at < since and not is_kept(volume)
+    ]
 
 
 def _describe(owner: str, names: list[str], kept: list[Volume]) -> str:

@@ -10,7 +10,6 @@ from manager.core.planner import Transaction
 from manager.core.staged import Staged
 from manager.core.state import View
 from manager.data.requests.changes import with_new_spec
-from manager.data.restore_points.recording import keep_final_definition
 from manager.data.risks.data_warnings import (
     notes_on_named_volumes,
 )
@@ -469,7 +468,6 @@ def remove_unused_networks(tx: Transaction, stack: str, keep: set[str]) -> list[
 def remove_stack(tx: Transaction, stack: str) -> DeployResponse:
     """Remove the stack's objects, deployment history and uploads, but keep its volumes. Raises NotFound if there is
     nothing to remove."""
-    keep_final_definition(tx, stack)
     history = [*tx.view.stack(stack).revisions, *filter(None, [tx.view.stack(stack).repository])]
     for record in history:
         tx.delete(record)

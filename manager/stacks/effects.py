@@ -7,10 +7,19 @@ from manager.core.sealed import inputs_of, read_inputs
 from manager.core.staged import Staged, list_removed_previews, list_removed_services
 from pyswarm.identity.mentions import mention_stack
 from pyswarm.identity.stack_names import shared_name, stack_of
-from pyswarm.objects import Config, GitSource, Network, Secret, Service, StackRevision, StackVariables
+from pyswarm.objects import (
+    Config,
+    DefinitionFile,
+    GitSource,
+    Network,
+    RestorePoint,
+    Secret,
+    Service,
+    StackRevision,
+    StackVariables,
+)
 from pyswarm.plumbing.grouping import group_by
 from pyswarm.status.phrases import phrase
-from pyswarm.status.risks import RiskCode
 
 
 def describe_previews(staged: Staged) -> Iterator[Draft]:
@@ -28,7 +37,8 @@ def describe_removed_members(staged: Staged) -> Iterator[Draft]:
         after for before, after in staged.updated(Network) if after.pending_delete != before.pending_delete
     ]
     for member in (*networks, *staged.deleted(Secret), *staged.deleted(Config)):
-        content = "" if isinstance(member, Network) else ", with its content"
+        is_lost = not isinstance(member, Network) and staged.view.get(DefinitionFile, member.id) is None
+        content = ", with its content" if is_lost else ""
         yield Draft("goes", phrase("{} {}{}", type(member).__name__, quote_name(member), content))
 
 
@@ -39,6 +49,10 @@ def describe_history(staged: Staged) -> Iterator[Draft]:
                 f"The history of `{stack}`: {count(len(revisions), 'revision')}, and any Compose files in it"
             )
             yield Draft("goes", mention_stack(stack, text))
+    for _, point in staged.changed(RestorePoint):
+        if point and point.is_removal and point.revision:
+            text = f"A restore point for seven days. To undo the removal, run `pyswarm stack restore {point.stack}`"
+            yield Draft("stays", mention_stack(point.stack, text))
     for before, source in staged.updated(GitSource):
         if source.paused and not before.paused:
             yield Draft(
@@ -64,14 +78,11 @@ def describe_leftovers(staged: Staged) -> Iterator[Draft]:
 
 def _describe_kept_inputs(staged: Staged, stack: str) -> Iterator[Draft]:
     records = {name: staged.view.stack(name).variables for name in (stack, shared_name(stack))}
-    for name, record in records.items():
+    for name in records:
         if variables := inputs_of(staged.view, staged.factory, name).variables:
             title = "The variables" if name == stack else "The previews' variables"
             listed = list_quoted(f"`{variable}`" for variable in variables)
-            rule = ""
-            if record and record.left:
-                rule = f". A new deploy gets them if you accept the risk `{RiskCode.VARIABLES_INHERITED}`"
-            yield Draft("stays", mention_stack(stack, f"{title} {listed}{rule}"))
+            yield Draft("stays", mention_stack(stack, f"{title} {listed}"))
     if any(record and record.age_key for record in records.values()):
         yield Draft("stays", mention_stack(stack, "The key of its SOPS files"))
 

@@ -228,7 +228,8 @@ class RemoveRequest(Message):
     accepted_risks: tuple[str, ...] | None = None
     """As in CreateRequest."""
     for_good: bool = False
-    """Whether a volume leaves no restore point. A restore point itself can only be removed this way."""
+    """Whether a volume leaves no restore point. A restore point itself can only be removed this way. With the `kind`
+    `stack`, all of that stack's restore points go, except its backups."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -3,6 +3,7 @@
 from dataclasses import field
 from typing import Literal
 
+from pyswarm.api.restores import RestoredCode
 from pyswarm.objects import (
     Config,
     DeployStart,
@@ -217,6 +218,8 @@ class RollbackStackRequest(Message):
     """As in GetRevisionRequest, for the stack that a dry run returns."""
     replaces: int = 0
     """If set, the rollback is refused unless this is still the stack's current revision."""
+    code: RestoredCode | None = None
+    """For a restore that replaces no data, as of a removed stack with intact volumes: its code, instead of `number`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -7,6 +7,7 @@ from pyswarm.plumbing.message import Message, dataclass
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RestorePointsRequest(Message):
     stack: str
+    """If it is empty, the answer has the restore point of each removed stack that has no successor."""
     only_recorded: bool = False
     """Answer at once from the cluster's records, without asking the destinations."""
 

@@ -88,6 +88,8 @@ class RestorePlan(Message):
     """The images that only the backup destination still has."""
     warnings: tuple[str, ...] = ()
     basis: PlanBasis | None = None
+    is_removal: bool = False
+    """As in `RestorePoint`. If the stack's volumes are intact, the plan has no `volumes`."""
 
     @property
     def stack(self) -> str:

@@ -7,7 +7,7 @@ from typing import Literal
 
 from pyswarm.objects.contents import MountContent
 from pyswarm.objects.meta import Meta
-from pyswarm.objects.releases import StackRevision, StackVariables
+from pyswarm.objects.releases import GitSource, StackRevision, StackVariables
 from pyswarm.objects.secrets import Config, Secret
 from pyswarm.objects.volumes import VolumeOwner
 from pyswarm.plumbing.message import Message, dataclass
@@ -82,6 +82,17 @@ class RestorePoint(Message):
     """When its stack was removed. A later stack of that name must not get its secrets unasked."""
     is_provisional: bool = False
     """Not stored. In a listing: it has a new volume, which may be an empty replacement for one that has backups."""
+    is_removal: bool = False
+    """Whether the stack's removal has left it. Its `kind` is then `replaced`, which 0.10.0 knows. Only a listing has
+    its volumes' `kept`, because they may be removed later or never."""
+    files: tuple[str, ...] = ()
+    """For a removal: the ids of the `DefinitionFile` records with the stack's history and settings."""
+    expires_at: float = 0.0
+    """Stored only for a removal. In a listing, it is 0 for a backup, and for data that stays until it is deleted."""
+    place: str = ""
+    """Not stored. In a listing: the backup's destination, or the nodes that have the data."""
+    keep: str = ""
+    """Not stored. In a listing: the `keep` by which a backup expires, or "" if it never does."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -111,10 +122,15 @@ class StackDefinition(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DefinitionFile(Message):
-    """A copy of a stack's secret or config, under the same id. All definitions that use it share the copy."""
+    """A copy of a stack's secret or config, under the same id. All definitions that use it share the copy.
+
+    The restore point of a removal also has copies of the stack's other records."""
 
     id: str
     meta: Meta = field(default_factory=Meta)
     stack: str = ""
     secret: Secret | None = None
     config: Config | None = None
+    revision: StackRevision | None = None
+    repository: GitSource | None = None
+    variables: StackVariables | None = None

@@ -53,7 +53,6 @@ class RiskCode(StrEnum):
     LAST_IMAGE_COPY = "last-image-copy"
     NODE_HAS_IMAGES = "node-has-images"
     NODE_HAS_DATA = "node-has-data"
-    STACK_DATA_DELETED = "stack-data-deleted"
     RUN_MAY_OVERLAP = "run-may-overlap"
     RUN_STOPPED_BY_REBOOT = "run-stopped-by-reboot"
     REBOOT_REPEATED = "reboot-repeated"
@@ -116,7 +115,6 @@ VERDICTS: Mapping[str, Verdict] = {
     RiskCode.LAST_ADMIN_LEAVES: Verdict.REFUSE,
     RiskCode.WRITES_LOST: Verdict.REFUSE,
     RiskCode.NODE_HAS_DATA: Verdict.REFUSE,
-    RiskCode.STACK_DATA_DELETED: Verdict.REFUSE,
     RiskCode.NODE_HAS_IMAGES: Verdict.REFUSE,
     RiskCode.LAST_IMAGE_COPY: Verdict.REFUSE,
     RiskCode.RETENTION_SHORTENED: Verdict.REFUSE,

@@ -137,9 +137,10 @@ def test_backups_are_listed_without_a_record_and_without_the_stack(shop):
     shop.swarm("volume", "backup", DATABASE)
     shop.swarm("stack", "rm", "shop")
     assert [row["Notes"] for row in shop.listing()] == [
+        "stack rm",
         "requested; of a removed stack",
         "its code is unknown",
     ]
     for name in DATABASE, FILES:
         shop.swarm._call(lambda tx, name=name: tx.delete(tx.view.by_name(Volume, name)))
-    assert [row["Revision"] for row in shop.listing()] == ["1"]
+    assert [row["Revision"] for row in shop.listing()] == ["1", "1"]

@@ -143,9 +143,7 @@ def remove(project: Project) -> None:
 
 
 def delete_stack(project: Project, stack: str) -> None:
-    project.may_accept("stack-data-deleted")  # a terminal would ask
-    project.may_warn(f"stack {stack} loses for good")
     (remove_stack,) = project.commands("Delete an app and its data", {"staging": stack})
-    project.run(f"{remove_stack} --accept stack-data-deleted")
+    project.run(remove_stack)
     assert f"{stack}_" not in project.run("pyswarm volume ls")
     assert not [task for task in project.lab.state().tasks if task.service_name.startswith(f"{stack}_")]

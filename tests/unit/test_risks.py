@@ -362,15 +362,6 @@ async def test_the_only_administrator_is_asked_before_she_gives_up_her_role(tmp_
         await asyncio.to_thread(ui.manager, *command, "--accept", "last-admin-leaves")
 
 
-async def test_deleting_a_stacks_data_is_asked_about_on_a_terminal(cluster, monkeypatch):
-    row = Row("loses for good: the data in shop_data", "stack rm -d --volumes shop", ())
-    async with cluster() as world:
-        at_terminal(monkeypatch)
-        assert row.text in await run(world, row, input="n\n", code=130)
-        await run(world, row, input="y\n")
-        assert volume(world.manager) is None
-
-
 @pytest.mark.parametrize("client", [in_terminal, in_browser])
 async def test_removing_a_user_lists_what_to_rotate(cluster, monkeypatch, client):
     def add_user(manager, project):

@@ -58,11 +58,13 @@ async def points(call: Call) -> web.StreamResponse:
     entries = [
         {
             "id": point.id,
-            "kind": point.kind,
+            "kind": wording.describe_kind(point),
             "at": point.at,
             "time": format_time(point.at, zone),
             "revision": point.revision,
             "notes": wording.describe_restore_point(point),
+            "place": point.place,
+            "expiry": wording.describe_expiry(point, zone),
         }
         for point in listing.restore_points
     ]
@@ -77,6 +79,11 @@ async def points(call: Call) -> web.StreamResponse:
         for span in wording.select_ranges(listing)
     ]
     return json_response({"points": entries, "warnings": wording.list_warnings(listing)})
+
+
+async def removed_stacks(call: Call) -> web.StreamResponse:
+    listing = await call.client.restore_points("")
+    return json_response([{"name": point.stack, "at": point.at} for point in listing.restore_points])
 
 
 @dataclass(slots=True)
@@ -153,6 +160,7 @@ async def _carry_out(client: Client, plan: RestorePlan, progress: _Progress) -> 
 
 
 ROUTES = (
+    Route("GET", "/api/removed-stacks", removed_stacks),
     Route("GET", "/api/stacks/{name}/restore-points", points),
     Route("GET", "/api/stacks/{name}/restore", restore, needs="operator"),
 )

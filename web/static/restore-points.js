@@ -4,12 +4,12 @@ import { socket } from "./api.js";
 import { dialog } from "./dialog.js";
 import { h, withCode } from "./dom.js";
 import { notify, notifyError } from "./notices.js";
-import { facts, since } from "./parts.js";
+import { facts, linkTo, since } from "./parts.js";
 import { riskField } from "./plan.js";
 import { mayOperate } from "./session.js";
 import { read } from "./store.js";
 
-const KINDS = { backup: "Backup", checkpoint: "Checkpoint", replaced: "Replaced data", log: "PostgreSQL's log" };
+const KINDS = { backup: "Backup", checkpoint: "Checkpoint", replaced: "Replaced data", removed: "Removal", log: "PostgreSQL's log" };
 const CONNECTION_LOST = "The connection was lost. A restore that has begun goes on, and the history shows it once it has switched.";
 
 const zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
@@ -24,7 +24,7 @@ export function readRestorePoints(stack) {
 }
 
 /** A restore point or a log's range, as an item of the history. */
-export function restorePointItem(stack, { id, kind, at, time, revision, volume, notes }) {
+export function restorePointItem(stack, { id, kind, at, time, revision, volume, notes, place, expiry }) {
   const restoreButton = () => h("button", { class: "button", "aria-label": `Restore ${KINDS[kind]} of ${time}`, onclick: () => restore(stack, id ? { point: id } : { at: time }) }, "Restore …");
   return h(
     "li",
@@ -33,7 +33,15 @@ export function restorePointItem(stack, { id, kind, at, time, revision, volume, 
     Boolean(notes) && h("span", { class: "break" }, volume && `${volume}: `, notes),
     h("span", { class: "muted small" }, !id && "until ", time),
     id && h("span", { class: "muted small" }, since(at), " ago", revision > 0 && ` · with revision ${revision}`),
+    id && h("span", { class: "muted small break" }, `Place: ${place} · Expires: ${expiry}`),
   );
+}
+
+/** The stacks whose removal can still be undone, each with a link to its history. */
+export function removedStacksCard() {
+  const removed = read("/api/removed-stacks").value ?? [];
+  const item = ({ name, at }) => h("p", { key: name }, h("a", { href: linkTo.history(name) }, name), h("span", { class: "muted" }, " was removed ", since(at), " ago"));
+  return removed.length > 0 && h("section", { class: "card stack", key: "removed stacks", "aria-label": "Removed stacks" }, h("h2", {}, "Removed stacks"), removed.map(item));
 }
 
 /** One plan and its restore. The server holds the plan for as long as the socket is open. */

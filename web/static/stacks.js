@@ -13,6 +13,7 @@ import { previewList, previewText, removePreview } from "./previews.js";
 import { readHistory, releaseCard } from "./release.js";
 import { connectRepository } from "./repository-form.js";
 import { deployButton, repositories, repositoryBadge, repositoryCard } from "./repository.js";
+import { removedStacksCard } from "./restore-points.js";
 import { go, title } from "./router.js";
 import { may, mayOperate } from "./session.js";
 import { read } from "./store.js";
@@ -58,7 +59,7 @@ customElements.define(
       return [
         h("div", { class: "row title" }, h("h1", { class: "grow" }, "Stacks"), this.#connectButton(), may("operator") && h("a", { class: "button primary", href: "/deploy" }, icon("deploy"), "Deploy")),
         cluster.synced && found.length === 0 && empty("Nothing is deployed yet.", h("p", {}, "Drop a Compose file on ", h("a", { href: "/deploy" }, "Deploy"), ", or run ", h("code", {}, "pyswarm stack deploy -c compose.yml NAME"), ".")),
-        h("div", { class: "stack" }, found.map((stack) => this.#card(stack)), channelsCard()),
+        h("div", { class: "stack" }, found.map((stack) => this.#card(stack)), removedStacksCard(), channelsCard()),
       ];
     }
 

@@ -12,6 +12,7 @@ from manager.core.state import View
 from manager.data.backups.log_ranges import UPLOAD_WAIT, list_log_ranges
 from manager.data.backups.runs import list_uncovered
 from manager.data.restore_points.derived import derive_restore_points
+from manager.data.restore_points.places import locate
 from manager.data.restore_points.recording import find_backed_up_volume, list_binds
 from manager.data.restore_points.retention import list_backups
 from manager.data.transfers.transfer import ask_node, list_request
@@ -19,6 +20,7 @@ from pyswarm.api import LogRange, RestorePointsRequest, RestorePointsResponse
 from pyswarm.api.node_commands import Backup
 from pyswarm.errors import NoSuchObject, NotFound, PyswarmError, Unavailable
 from pyswarm.objects import RestorePoint, Volume
+from pyswarm.rules.backups.choice import find_last_removal
 from pyswarm.rules.volumes.backup_rules import backup_settings
 from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.transport.rpc import Peer
@@ -50,13 +52,20 @@ class RestorePointCatalog:
     async def restore_points(self, request: RestorePointsRequest, peer: Peer) -> RestorePointsResponse:
         """Raises NoSuchObject if the caller may not view the stack."""
         access = await self.controller.read_latest(lambda view: self.permissions.access(view, peer))
-        if not request.stack or not access.may("viewer", request.stack):
+        if not request.stack:
+            removals = filter(access.sees, await self.controller.read(_list_removals))
+            return RestorePointsResponse(restore_points=tuple(removals))
+        if not access.may("viewer", request.stack):
             raise NoSuchObject("stack", request.stack)
         response = await self.list(request.stack, only_recorded=request.only_recorded)
         # restic's errors name the destination.
-        if response.warnings and not access.may("operator", request.stack):
+        is_operator = access.may("operator", request.stack)
+        if response.warnings and not is_operator:
             response = replace(response, warnings=("some backups cannot be listed: an operator can see why",))
-        return replace(response, restore_points=tuple(map(_for_clients, response.restore_points)))
+        return replace(
+            response,
+            restore_points=tuple(_for_clients(point, is_operator) for point in response.restore_points),
+        )
 
     async def list(self, stack: str, *, only_recorded: bool = False) -> RestorePointsResponse:
         volumes = [] if only_recorded else await self.controller.read(lambda view: _list_sources(view, stack))
@@ -72,7 +81,7 @@ class RestorePointCatalog:
             derived = derive_restore_points(view, stack, listed)
             points = sorted((_with_provisional(m, listed) for m in (*whole, *derived)), key=lambda m: m.at)
             return RestorePointsResponse(
-                restore_points=tuple(points),
+                restore_points=tuple(locate(view, point) for point in points),
                 ranges=tuple(span for answer in answers for span in answer.ranges),
                 uncovered=(*list_uncovered(view, stack), *list_binds(view, stack)),
                 warnings=tuple(answer.warning for answer in answers if answer.warning),
@@ -111,6 +120,11 @@ def choose_reader(view: View, volume: Volume) -> str:
     return ready[0].id
 
 
+def _list_removals(view: View) -> list[RestorePoint]:
+    stacks = map(view.stack, sorted({point.stack for point in view.all(RestorePoint)}))
+    return [point for stack in stacks if (point := find_last_removal(stack.restore_points, stack.revisions))]
+
+
 def _list_sources(view: View, stack: str) -> list[Volume]:
     """Return the stack's volumes that may have backups, with stand-ins for those that were removed."""
     volumes = {
@@ -141,6 +155,8 @@ def _with_provisional(point: RestorePoint, listed: Mapping[str, Sequence[Backup]
     return replace(point, is_provisional=is_provisional)
 
 
-def _for_clients(point: RestorePoint) -> RestorePoint:
-    """Drop the destinations, whose addresses may have a password."""
-    return replace(point, volumes=tuple(replace(entry, destination="", secret="") for entry in point.volumes))
+def _for_clients(point: RestorePoint, is_operator: bool) -> RestorePoint:
+    """Drop the volumes' destinations, whose addresses may have a password."""
+    place = point.place if is_operator or point.kind != "backup" else "the backup destination"
+    volumes = tuple(replace(entry, destination="", secret="") for entry in point.volumes)
+    return replace(point, place=place, volumes=volumes)

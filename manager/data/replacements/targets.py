@@ -6,9 +6,11 @@ from manager import query
 from manager.core.state import View, named_volumes
 from manager.data.requests.changes import eligible_nodes
 from manager.data.volumes.groups import staged_group
+from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict
 from pyswarm.objects import Volume
 from pyswarm.rules.tasks.states import lost
+from pyswarm.rules.volumes.kept_data import cause_of
 from pyswarm.rules.volumes.volume_owners import display_name
 
 
@@ -47,7 +49,12 @@ def _find_node(view: View, companions: Sequence[Volume]) -> str:
     for volume in companions:
         if _has_home(view, volume):
             return volume.node_id
-    for node in eligible_nodes(view, companions):
+    # The restore point of a removed volume then need not move.
+    names = {volume.spec.name for volume in companions}
+    keepers = {
+        v.node_id for v in view.volumes() if v.spec.labels.get(KEPT_OF) in names and cause_of(v) == "removed"
+    }
+    for node in sorted(eligible_nodes(view, companions), key=lambda node: node.id not in keepers):
         return node.id
     raise Conflict(
         f"volume {display_name(companions[0])} cannot get new data: no node can run its services. "

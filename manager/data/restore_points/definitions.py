@@ -30,9 +30,12 @@ Put = Callable[[Object], None]
 """The `put` of a transaction or of a reconciler's plan."""
 
 
-def store_definition(view: View, put: Put, stack: str, now: float) -> StackDefinition | None:
-    """Store the stack's present definition unless it is stored, and return it. Without a revision there is none."""
-    revision = current(view.revisions(stack))
+def store_definition(
+    view: View, put: Put, stack: str, now: float, live: StackRevision | None = None
+) -> StackDefinition | None:
+    """Store the definition of `live`, by default the stack's current revision, unless it is stored, and return it.
+    Without a revision there is none."""
+    revision = live or current(view.revisions(stack))
     if revision is None:
         return None
     definition = _define(view, revision, now)
@@ -40,7 +43,7 @@ def store_definition(view: View, put: Put, stack: str, now: float) -> StackDefin
         return stored[-1]
     for file in _list_own_files(view, revision):
         if view.get(DefinitionFile, file.id) is None:
-            put(_copy_file(file))
+            put(copy_file(file))
     if stored and not stored[-1].until:
         put(replace(stored[-1], until=now))
     put(definition)
@@ -73,7 +76,7 @@ def _list_own_files(view: View, revision: StackRevision) -> list[Secret | Config
     return [file for file in files if file is not None and stack_of(file) == revision.stack]
 
 
-def _copy_file(file: Secret | Config) -> DefinitionFile:
+def copy_file(file: Secret | Config) -> DefinitionFile:
     if isinstance(file, Secret):
         return DefinitionFile(id=file.id, stack=stack_of(file), secret=file)
     return DefinitionFile(id=file.id, stack=stack_of(file), config=file)
@@ -109,3 +112,9 @@ def read_variables(cipher: Cipher, definition: StackDefinition) -> GitInputs:
     """Return the variables that were stored with the stack, as `inputs_of` returned them then."""
     source = GitSource(id=definition.revision.stack, inputs=definition.git_inputs)
     return read_inputs(cipher, source, definition.variables)
+
+
+def list_all_revisions(view: View) -> list[StackRevision]:
+    """Return the revisions of all histories, and those that restore points have outlasted."""
+    copies = (*view.all(StackDefinition), *view.all(DefinitionFile))
+    return [*view.all(StackRevision), *(copy.revision for copy in copies if copy.revision)]

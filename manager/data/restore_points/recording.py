@@ -14,6 +14,7 @@ from pyswarm.objects import (
     SavedVolume,
     Service,
     StackDefinition,
+    StackRevision,
     Volume,
     VolumeBackups,
 )
@@ -35,11 +36,12 @@ def record_restore_point(
     cause: str = "",
     omitted: Iterable[Omission] = (),
     is_pending: bool = False,
+    live: StackRevision | None = None,
 ) -> RestorePoint:
     """Record that `volumes` belong with the code and settings that the stack has in `view`.
 
     To add volumes later, put the changed record: its definition stays that of this call."""
-    definition = store_definition(view, put, stack, now) or _find_final_definition(view, stack)
+    definition = store_definition(view, put, stack, now, live) or _find_final_definition(view, stack)
     point = RestorePoint(
         id=view.new_id(),
         stack=stack,
@@ -60,14 +62,6 @@ def record_restore_point(
 def _find_final_definition(view: View, stack: str) -> StackDefinition | None:
     """Return the code that last wrote the volumes of a removed stack."""
     return next((last for last in view.stack(stack).definitions[-1:] if last.is_final), None)
-
-
-def keep_final_definition(tx: Transaction, stack: str) -> None:
-    """Store the definition of a stack that is about to be removed, because the backups of its volumes go on."""
-    if tx.view.stack(stack).restore_points and (
-        definition := store_definition(tx.view, tx.put, stack, tx.now)
-    ):
-        tx.put(replace(tx.view.get(StackDefinition, definition.id) or definition, is_final=True))
 
 
 def describe_volume(volume: Volume, at: float, *, snapshot: str = "", kept: str = "") -> SavedVolume:

@@ -81,7 +81,12 @@ class RestorePointCollector:
         return ()
 
     def everything(self, view: View) -> Iterable[Key]:
-        records = (*view.all(RestorePoint), *view.all(StackDefinition), *view.volumes())
+        records = (
+            *view.all(RestorePoint),
+            *view.all(StackDefinition),
+            *view.all(DefinitionFile),
+            *view.volumes(),
+        )
         return [("stack", stack) for stack in set(map(stack_of, records)) if stack]
 
     def plan(self, view: View, keys: Collection[Key], now: float) -> Plan:
@@ -91,6 +96,9 @@ class RestorePointCollector:
                 store_definition(view, plan.put, stack, now)
             if view.stack(stack).definitions:
                 plan.wake_at(("stack", stack), now + DAY)
+            for point in view.stack(stack).restore_points:
+                if point.expires_at > now:
+                    plan.wake_at(("stack", stack), point.expires_at)
             # A new definition may need an old file. Storing it brings the stack here again.
             if not any(stack_of(obj) == stack for obj in plan.puts):
                 plan.deletes += _find_unused(view, stack, now)
@@ -110,6 +118,7 @@ def _find_unused(view: View, stack: str, now: float) -> Iterator[Object]:
     used.update(definition.id for definition in definitions if definition.removed_at in removals)
     yield from (definition for definition in definitions if definition.id not in used)
     files = {id for definition in definitions if definition.id in used for id in definition.files}
+    files.update(id for point in points if point.id in kept for id in point.files)
     yield from (file for file in view.stack(stack).members(DefinitionFile) if file.id not in files)
 
 
@@ -118,6 +127,8 @@ def _select_kept_points(view: View, stack: str, now: float) -> set[str]:
     times = select_kept_times(backups, MOST_RECORDS if len(backups) > int(MOST_RECORDS["last"]) else {}, now)
 
     def stays(point: RestorePoint) -> bool:
+        if point.is_removal:
+            return now < point.expires_at
         if point.kind != "backup":
             return point.is_pending or _has_data(view, point)
         return now < point.at + LONGEST_RUN if point.is_pending else point.at in times

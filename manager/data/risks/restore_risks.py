@@ -6,9 +6,11 @@ from manager.core.staged import Staged
 from manager.data.volumes.copies import list_writers
 from pyswarm.identity.mentions import mention
 from pyswarm.identity.stack_names import stack_of
-from pyswarm.objects import Reason, StackDefinition, StackRevision, Volume
-from pyswarm.rules.volumes.generations import has_data
+from pyswarm.objects import Reason, Service, StackDefinition, StackRevision, Volume
+from pyswarm.rules.volumes.generations import generation_of, has_data
 from pyswarm.rules.volumes.volume_owners import display_name
+from pyswarm.rules.volumes.volume_writers import mounts_volume
+from pyswarm.specs import VolumeSpec
 from pyswarm.status.phrases import join, phrase
 from pyswarm.status.risks import RiskCode, new_risk
 
@@ -23,6 +25,7 @@ def find_restore_risks(staged: Staged) -> Iterator[Reason]:
         yield from _find_older_files(revision, volumes)
         yield from _find_other_writers(staged, revision, volumes)
         yield from _find_earlier_stack(staged, revision)
+        yield from _find_missing_volumes(staged, revision)
 
 
 def find_lost_writes(staged: Staged) -> Iterator[Reason]:
@@ -65,9 +68,34 @@ def _find_other_writers(staged: Staged, revision: StackRevision, volumes: list[V
 
 def _find_earlier_stack(staged: Staged, revision: StackRevision) -> Iterator[Reason]:
     """Find a restore that turns a running stack into a removed one of its name, which may have been a stranger's."""
-    is_adopted = any(
-        before.removed_at > after.removed_at for before, after in staged.updated(StackDefinition)
-    )
-    if is_adopted and len(staged.view.revisions(revision.stack)) > 1:
+    removals = [
+        old.removed_at for old, new in staged.updated(StackDefinition) if old.removed_at > new.removed_at
+    ]
+    if removals and any(
+        each.started_at > max(removals) for each in staged.view.revisions(revision.stack)[:-1]
+    ):
         text = f"stack {revision.stack} would get the code, secrets and data of an earlier, removed stack of its name"
         yield new_risk(RiskCode.VARIABLES_INHERITED, text, stack=revision.stack)
+
+
+def _find_missing_volumes(staged: Staged, revision: StackRevision) -> Iterator[Reason]:
+    """Find the volumes of a removed stack that are neither intact nor restored."""
+    stack = staged.view.stack(revision.stack)
+    removals = (
+        point for point in stack.restore_points if point.is_removal and point.at == revision.restored_to
+    )
+    for entry in (entry for point in removals for entry in point.volumes):
+        volume = staged.view.by_name(Volume, entry.name)
+        if volume and (
+            volume.meta.created_at <= entry.at
+            or volume.replacement
+            or generation_of(volume).origin == "restore"
+        ):
+            continue
+        volume = Volume(id="", spec=VolumeSpec(name=entry.name), owner=entry.owner)
+        if any(mounts_volume(service.spec, volume) for service in stack.members(Service)):
+            text = (
+                f"the data that {display_name(volume)} had at the removal is gone, so {stack.name} would start without "
+                f"it. To avoid that, choose a backup from `pyswarm stack backups {stack.name}`"
+            )
+            yield new_risk(RiskCode.VOLUME_STARTS_EMPTY, text, volume=entry.name)

@@ -21,7 +21,7 @@ from manager.core.writes import acceptances, dry_run, when_free, with_all_warnin
 from manager.data.backups.scheduler import notes_on_existing_backups
 from manager.data.restore_points.checkpoints import Checkpoints
 from manager.notifications import protection
-from manager.releases import deploys, order, unattended
+from manager.releases import deploys, order, removals, unattended
 from manager.releases.git import sources as git_sources
 from manager.releases.git.follower import Preparation
 from manager.releases.git.replies import Refusal
@@ -44,6 +44,7 @@ from pyswarm.plumbing.clock import Clock
 from pyswarm.plumbing.concurrency import within
 from pyswarm.rules.backups import rehearsal
 from pyswarm.rules.stacks.checkpoints import describe_obstacle, is_at_checkpoint
+from pyswarm.rules.stacks.revisions import current
 from pyswarm.transport.rpc import Peer
 
 CHECKPOINT_WAIT = 15.0
@@ -177,9 +178,7 @@ class DeployService:
     async def remove_stack(self, request: RemoveStackRequest, peer: Peer) -> DeployResponse:
         def remove(tx: Transaction) -> DeployResponse:
             response = self.stage_removal(tx, request, peer)
-            return risks.add_to_response(
-                Staged(tx, self.factory, purged=[request.stack] if request.volumes else ()), response
-            )
+            return risks.add_to_response(Staged(tx, self.factory), response)
 
         mutation = self.permissions.authorized(peer, remove, request.accepted_risks)
         return with_all_warnings(await self.controller.submit(mutation))
@@ -194,6 +193,7 @@ class DeployService:
             )
         if preview:
             return previews.remove(tx, preview)
+        removals.record(tx, self.factory, request.stack, current(tx.view.revisions(request.stack)))
         variables.detach(tx, self.factory, request.stack)
         removed, response = previews.remove_all(tx, request.stack), DeployResponse()
         order.note_last_images(tx, request.stack)
@@ -204,7 +204,7 @@ class DeployService:
         order.note_removal(tx, request.stack)
         actions = [DeployAction(kind="preview", name=each.name, action="remove") for each in removed]
         if request.volumes:
-            actions += purging.purge(tx, request.stack)
+            actions += purging.remove_data(tx, request.stack)
             order.note_purge(tx, request.stack)
         return replace(response, actions=(*response.actions, *actions))
 

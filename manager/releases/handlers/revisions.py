@@ -16,6 +16,7 @@ from manager.images.inventory import Inventory
 from manager.releases import order, reading, rollbacks, steps
 from manager.releases.git import sources as git_sources
 from manager.releases.git.follower import GitFollower
+from manager.releases.restores import definition as restores
 from manager.releases.supervisor import RevisionSupervisor
 from manager.stacks import notes
 from pyswarm.api import (
@@ -87,6 +88,8 @@ class RevisionService:
     def stage_rollback(self, tx: Transaction, request: RollbackStackRequest, peer: Peer) -> DeployResponse:
         access = self.permissions.access(tx.view, peer)
         access.authorize_stack(tx.view, DeployRequest(stack=request.stack))
+        if request.code:
+            return restores.restore(tx, self.factory, replace(request.code, stack=request.stack), access)
         history = tx.view.revisions(request.stack)
         if request.replaces and (now := current(history)) and now.number != request.replaces:
             raise Conflict(

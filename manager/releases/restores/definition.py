@@ -12,12 +12,13 @@ from manager.core.state import View
 from manager.data.restore_points.definitions import find_definition_of, list_files, read_variables
 from manager.data.restore_points.recording import adopt_restore_points
 from manager.data.risks.data_dependencies import find_dependencies
-from manager.releases import rollbacks
+from manager.releases import removals, rollbacks
 from manager.releases.git.sources import pause_after_rollback
 from manager.stacks import variables
 from pyswarm.api import DeployResponse, RestoredCode, RevisionContent
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.objects import SLOT_OF_LABEL, Config, Meta, RestorePoint, Secret, StackDefinition, Volume
+from pyswarm.rules.backups.choice import find_last_removal
 from pyswarm.rules.volumes.volume_owners import inherited_volume
 from pyswarm.specs import VERSION_OF_LABEL, base_name
 
@@ -28,14 +29,16 @@ def restore(tx: Transaction, factory: ObjectFactory, code: RestoredCode, access:
     definition = find_definition(view, code)
     if definition.removed_at and view.stack(stack).preview:
         raise Invalid(f"preview {stack} cannot get the secrets and the data of a removed stack of its name")
+    removal = _put_back_removed(tx, definition)
     later = (each for each in view.revisions(stack) if each.started_at > definition.revision.started_at)
     undoes_release = any(revision.restores != definition.revision.number for revision in later)
+    undoes_release = undoes_release and not (removal and removal.definition == definition.id)
     # The data of a service that was added since stays, and may still need its password.
     dependencies = find_dependencies(view, factory, stack)
     needed = dependencies.passwords if dependencies else ()
     variables.restore(tx, factory, access, definition.variables, read_variables(factory, definition), needed)
     for file in list_files(view, definition):
-        _put_back(tx, file)
+        _put_back(tx, replace(file, meta=Meta()))
     content = unpack(factory, definition.revision.content)
     for volume in list(view.stack(stack).members(Volume)):
         is_recreated = volume.replacement is not None and volume.spec.name in volume.replacement.created
@@ -44,6 +47,21 @@ def restore(tx: Transaction, factory: ObjectFactory, code: RestoredCode, access:
     adopt_restore_points(tx, stack, definition.removed_at)
     response = rollbacks.restore(tx, factory, definition.revision, code, access)
     return pause_after_rollback(tx, stack, response) if undoes_release else response
+
+
+def _put_back_removed(tx: Transaction, definition: StackDefinition) -> RestorePoint | None:
+    """Give a removed stack its history, key and git connection again, and return its removal's restore point.
+
+    A successor keeps its own."""
+    stack = tx.view.stack(definition.revision.stack)
+    own = [point for point in stack.restore_points if point.removed_at == definition.removed_at]
+    removal = find_last_removal(own, stack.revisions)
+    for record in removals.list_copies(tx.view, removal) if removal else ():
+        if isinstance(record, Secret | Config):
+            _put_back(tx, record)
+        else:
+            tx.put(record)
+    return removal
 
 
 def find_definition(view: View, code: RestoredCode) -> StackDefinition:
@@ -77,4 +95,4 @@ def _put_back(tx: Transaction, file: Secret | Config) -> None:
     if tx.view.by_name(type(file), spec.name) is not None:
         base = base_name(spec)
         spec = replace(spec, name=f"{base}-{file.id[:10]}", labels={**spec.labels, VERSION_OF_LABEL: base})
-    tx.put(replace(file, meta=Meta(), spec=spec))
+    tx.put(replace(file, spec=spec))

@@ -21,7 +21,7 @@ from manager.data.transfers.transfer import Copy, ask_node, backup_of
 from manager.images.inventory import Inventory
 from manager.releases.restores import definition as restores
 from manager.releases.restores.images import fetch_images
-from manager.releases.restores.restore_plans import plan_restore
+from manager.releases.restores.restore_plans import list_unsettled, plan_restore
 from manager.releases.supervisor import RevisionSupervisor
 from pyswarm.api import (
     DownloadProgress,
@@ -41,6 +41,8 @@ from pyswarm.status.phrases import join, phrase
 from pyswarm.transport.rpc import Peer
 
 PROGRESS_PERIOD = 1.0
+RENAME_WAIT = 60.0
+"""Seconds for which a plan waits until the nodes have turned removed volumes into restore points."""
 
 
 @dataclass(frozen=True)
@@ -61,6 +63,7 @@ class RestoreService:
             lambda view: _require_operator(self.permissions.access(view, peer), request.stack)
         )
         await self.supervisor.advance(request.stack)
+        await within(RENAME_WAIT, self.controller.until(lambda view: not list_unsettled(view, request.stack)))
         # Checkpoints and replaced data are on the nodes, and must be within reach while the destination is not.
         asked = RestorePointsRequest(stack=request.stack, only_recorded=request.goal != "time")
         listing = await self.catalog.restore_points(asked, peer)

@@ -16,6 +16,7 @@ from manager.data.restore_points.recording import has_database, list_binds
 from manager.data.risks.notes import volume_warnings
 from manager.data.volumes.copies import list_writers
 from manager.data.volumes.users import is_data_missing
+from manager.mounts.removed_volumes import awaits_removal
 from manager.releases import contents
 from manager.releases.restores import definition as restores
 from manager.releases.scope import Specs, changed_services
@@ -44,6 +45,7 @@ from pyswarm.rules.stacks import revisions
 from pyswarm.rules.tasks.states import is_job, lost
 from pyswarm.rules.volumes.backup_rules import exclusion
 from pyswarm.rules.volumes.generations import generation_of
+from pyswarm.rules.volumes.kept_data import is_kept
 from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.rules.volumes.volume_writers import mounts_volume
 from pyswarm.specs import ContainerSpec, ServiceSpec, TaskSpec
@@ -64,7 +66,7 @@ def plan_restore(
         restore_points=listing.restore_points,
         ranges=listing.ranges,
         revisions=view.revisions(stack),
-        unreachable=unreachable,
+        unreachable=unreachable | list_unsettled(view, stack),
     )
     goal = choose_goal(past, request)
     definition, warnings = _choose_definition(view, past, goal)
@@ -87,12 +89,19 @@ def plan_restore(
         code=replace(code, older_files=tuple(source.name for source in sources if source.is_too_old)),
         kind=goal.point.kind if goal.point else "log",
         cause=goal.point.cause if goal.point else "",
+        is_removal=bool(goal.point and goal.point.is_removal),
         changes=(*_describe_services(stack, before, after), *_describe_variables(old_values, new_values)),
         volumes=tuple(sources),
         staying=tuple(staying),
         paused=tuple(s.spec.name for s in running if can_pause(s.spec) and not is_job(s)),
         warnings=(*listing.warnings, *warnings, *notes),
     )
+
+
+def list_unsettled(view: View, stack: str) -> set[str]:
+    """Return the kept volumes of the stack's removed volumes whose nodes have not renamed the data yet."""
+    kept = (volume for volume in view.stack(stack).members(Volume) if volume.original and is_kept(volume))
+    return {v.spec.name for v in kept if awaits_removal(view, v.spec.labels[KEPT_OF], v.node_id)}
 
 
 def _select_notes(view: View, stack: str, response: DeployResponse) -> list[str]:
@@ -155,7 +164,8 @@ def _choose_data(
     databases = {content.source for content in found if holds_database([content])}
     binds = [omission.name for omission in list_binds(view, stack)]
     sources = choose_sources(past, goal, candidates, has_other_database=not databases.isdisjoint(binds))
-    if not sources:
+    sources = [source for source in sources if source.name in own]
+    if not sources and not (goal.point and goal.point.is_removal):
         raise Invalid(f"stack {stack}: its services of that time use none of the saved volumes")
     nodes = choose_nodes(view, [own[source.name] for source in sources])
     sources = [_with_place(view, source, own[source.name], nodes[source.name]) for source in sources]

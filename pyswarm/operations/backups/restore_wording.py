@@ -73,6 +73,8 @@ def describe_outcome(plan: RestorePlan, zone: tzinfo | None = None) -> str:
 
 def describe_origin(plan: RestorePlan) -> str:
     """Say what makes the plan's time reachable."""
+    if plan.is_removal:
+        return "its removal"
     if plan.kind == "replaced" and plan.cause:
         return f"what `{plan.cause}` replaced"
     return _ORIGINS[plan.kind]
@@ -86,6 +88,8 @@ def describe_code(plan: RestorePlan) -> str:
 def describe_source(plan: RestorePlan, source: RestoredVolume, zone: tzinfo | None = None) -> str:
     origin = _ORIGINS["log" if source.log_of else source.kind]
     text = f"loses the writes after {format_time(source.at, zone)}, from {origin}"
+    if plan.is_removal:
+        text = "comes back as it was removed"
     if source.has_database and int(source.at) < int(plan.at):
         text += ", since no log reaches later"
     if source.is_too_old:
@@ -108,12 +112,22 @@ def describe_restore_point(point: RestorePoint) -> str:
     gaps = [omission for omission in point.omitted if omission.cause in ("failed", "other-schedule")]
     notes = {
         point.cause: point.cause not in ("", "scheduled"),
-        "of a removed stack": bool(point.removed_at),
+        "of a removed stack": bool(point.removed_at) and not point.is_removal,
         "its code is unknown": not point.revision,
         "has a new volume, which may be empty": point.is_provisional,
         f"without {', '.join(map(describe_omission, gaps))}": bool(gaps),
     }
     return "; ".join(note for note, applies in notes.items() if applies)
+
+
+def describe_kind(point: RestorePoint) -> str:
+    return "removed" if point.is_removal else point.kind
+
+
+def describe_expiry(point: RestorePoint, zone: tzinfo | None = None) -> str:
+    if point.expires_at:
+        return format_time(point.expires_at, zone)
+    return f"by keep {point.keep}" if point.keep else "never"
 
 
 def select_ranges(listing: RestorePointsResponse) -> list[LogRange]:

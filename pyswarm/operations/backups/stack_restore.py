@@ -6,7 +6,7 @@ from contextlib import aclosing
 from dataclasses import dataclass
 from functools import partial
 
-from pyswarm.api import DownloadRequest, PlanRestoreRequest, RestoredVolume, RestorePlan
+from pyswarm.api import DownloadRequest, PlanRestoreRequest, RestoredVolume, RestorePlan, RollbackStackRequest
 from pyswarm.api.node_commands import FetchedLog, FetchLog, SeedVolume
 from pyswarm.docker import human
 from pyswarm.identity.stack_names import stack_filter
@@ -22,6 +22,7 @@ from pyswarm.operations.volumes.replacing import (
     replace_data,
     wait_for_replacements,
 )
+from pyswarm.operations.volumes.starting import start_on_new_data
 from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.remote import node_client
 from pyswarm.remote.resuming import outlast_outages
@@ -53,6 +54,8 @@ async def plan_restore(
 
 async def find_restore_risks(client: Client, plan: RestorePlan) -> Sequence[Reason]:
     """Return the risks that `restore_stack` has the client's user accept."""
+    if not plan.volumes:
+        return await client.check_risks([RollbackStackRequest(stack=plan.stack, code=plan.code)])
     return await list_risks(client, await _describe_replacement(client, plan))
 
 
@@ -60,12 +63,19 @@ async def restore_stack(client: Client, plan: RestorePlan, on_event: OnEvent = i
     """Prepare the plan's data while the stack runs, switch code and data together, and wait until the stack serves.
 
     Raises Unconfirmed for a risk that the client does not accept. See `replace_data` for what a failure leaves."""
-    replacement = await _describe_replacement(client, plan)
-    risks = await list_risks(client, replacement)  # a refusal must not wait for the download
+    risks = await find_restore_risks(client, plan)  # a refusal must not wait for the download
     if client.consent:
         client.consent.announce(risks)
     else:
         require_accepted(risks, ())
+    if not plan.volumes:
+        await Filling(client, plan, on_event).download_images()
+        await client.restore_code(plan.code)
+        await start_on_new_data(
+            client, plan.stack, await client.services([stack_filter(plan.stack)]), on_event
+        )
+        return RestoredStack((), None)
+    replacement = await _describe_replacement(client, plan)
     replaced = await replace_data(client, replacement, Filling(client, plan, on_event).run, on_event)
     return RestoredStack(replaced.places, replaced.way_back or None)
 
@@ -99,10 +109,15 @@ class Filling:
     async def run(self, scratch: Scratch) -> None:
         self._on_event(StepBegun(Step.PREPARING))
         plan = self._plan
-        images = [self._download(DownloadRequest(code=plan.code))] if plan.images else []
         logs = (self._fetch_log(source, scratch) for source in plan.volumes if source.database)
-        await _run_all(*images, *(self._fill(source, scratch) for source in plan.volumes), *logs)
+        await _run_all(
+            self.download_images(), *(self._fill(source, scratch) for source in plan.volumes), *logs
+        )
         await _run_all(*(self._replay(s, s.database, scratch) for s in plan.volumes if s.database))
+
+    async def download_images(self) -> None:
+        if self._plan.images:
+            await self._download(DownloadRequest(code=self._plan.code))
 
     async def _fetch_log(self, source: RestoredVolume, scratch: Scratch) -> None:
         name = source.name

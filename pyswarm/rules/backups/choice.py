@@ -5,6 +5,7 @@ Times are compared in whole seconds where a user may have copied one from a list
 import math
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
+from datetime import UTC
 
 from pyswarm.api import LogRange, PlanRestoreRequest, RestoredVolume
 from pyswarm.errors import Conflict, NotFound
@@ -31,7 +32,7 @@ class Past:
 
     def saved_volumes(self) -> dict[str, SavedVolume]:
         """Return the newest entry of each volume that some restore point has, by its name."""
-        return {volume.name: volume for point in self.restore_points for volume in point.volumes}
+        return {volume.name: volume for point in self.restore_points for volume in _list_saved(point)}
 
     def without_stand_ins(self) -> Past:
         """Return the past without the data of new volumes that stand in for lost ones, and may be empty.
@@ -58,6 +59,19 @@ class Past:
             restore_points=[point for point in self.restore_points if point.removed_at == removed_at],
             ranges=[span for span in self.ranges if span.end > since],
         )
+
+
+def _list_saved(point: RestorePoint) -> list[SavedVolume]:
+    """Leave out the volumes that a removal has left in place, or whose data is gone."""
+    return [volume for volume in point.volumes if volume.kept or not point.is_removal]
+
+
+def find_last_removal(
+    points: Sequence[RestorePoint], revisions: Sequence[StackRevision]
+) -> RestorePoint | None:
+    """Return the restore point of the stack's removal, unless it has been deployed or restored since."""
+    last_change = max((revision.started_at for revision in revisions), default=0.0)
+    return next((point for point in reversed(points) if point.is_removal and point.at >= last_change), None)
 
 
 def _generations(points: Iterable[RestorePoint]) -> set[str]:
@@ -96,14 +110,18 @@ def choose_goal(past: Past, request: PlanRestoreRequest) -> Goal:
     # The restore points of a removed stack may be a stranger's, so a later stack of its name has to ask for them by
     # time.
     own = past.of_one_stack(0.0) if past.revisions else past
+    removal = find_last_removal(past.restore_points, past.revisions)
     if request.goal == "undo":
-        goal = _last_replaced(own)
+        goal = Goal(removal.at, removal) if removal else _last_replaced(own)
     elif request.goal == "checkpoint":
         goal = _last_checkpoint(own, request.revision)
     elif request.point:
         goal = _named(past, request.point)
+    elif request.at:
+        goal = _latest_until(past, request.at)
     else:
-        goal = _latest_until(past, request.at) if request.at else _latest_until(own, math.inf)
+        _refuse_to_guess(past, removal)
+        goal = Goal(removal.at, removal) if removal else _latest_until(own, math.inf)
     if goal.point is not None and not past.is_reachable(goal.point):
         raise Conflict(
             f"stack {past.stack}: the data of {format_time(goal.at)} is kept on a node that is down: bring that node "
@@ -112,11 +130,25 @@ def choose_goal(past: Past, request: PlanRestoreRequest) -> Goal:
     return goal
 
 
+def _refuse_to_guess(past: Past, removal: RestorePoint | None) -> None:
+    """Raise Conflict if the name stands for several stacks: removed ones, and perhaps their successor."""
+    by_stack = {point.removed_at: point.at for point in past.restore_points if point.is_removal}
+    times = {stack: format_time(at, UTC) for stack, at in by_stack.items()}
+    choices = {stack: f"the stack that was removed then: --at '{time}'" for stack, time in times.items()}
+    if removal is None:
+        own = [format_time(goal.at, UTC) for goal in _list_goals(past.of_one_stack(0.0), math.inf)]
+        choices[0.0] = f"the present stack: --at '{max(own)}'" if own else "the present stack has no backup"
+    if len(choices) > 1:
+        raise Conflict(
+            "\n  ".join((f"several stacks have had the name {past.stack}, so choose one:", *choices.values()))
+        )
+
+
 def _last_replaced(past: Past) -> Goal:
     # A restore keeps nothing of a lost node, and an earlier restore point would undo another command.
     last_restore = max((r.applied_at for r in past.revisions if r.restored_to), default=0.0)
     for point in reversed(past.restore_points):
-        if point.kind == "replaced" and point.at >= last_restore:
+        if point.kind == "replaced" and not point.is_removal and point.at >= last_restore:
             return Goal(point.at, point)
     raise _not_found(past, "has nothing to undo, because the data that was last replaced is not kept")
 
@@ -162,7 +194,8 @@ def _latest_until(past: Past, at: float) -> Goal:
 
 def _list_goals(past: Past, at: float) -> list[Goal]:
     # Replaced data is a state that the stack has left on purpose, so only its own time selects it.
-    saved = (m for m in past.restore_points if m.kind != "replaced" and m.at <= at and past.is_reachable(m))
+    states = (m for m in past.restore_points if m.kind != "replaced" or (m.is_removal and m.removed_at))
+    saved = (m for m in states if m.at <= at and past.is_reachable(m))
     ends = (min(at, span.end) for span in past.ranges if span.start <= at)
     return [*(Goal(point.at, point) for point in saved), *map(Goal, ends)]
 
@@ -177,6 +210,8 @@ def choose_sources(
     """Return the data for the volumes that do not stay as they are, sorted by name.
 
     `has_other_database` says that the stack also has a database which no restore changes."""
+    if goal.point and goal.point.is_removal:
+        return [_source(goal.point, volume) for volume in _list_saved(goal.point)]
     if goal.is_undo:
         return _choose_replaced(past, goal, candidates, has_other_database)
     saved = past.saved_volumes()
@@ -277,7 +312,7 @@ def _in_goal(goal: Goal, name: str) -> RestoredVolume | None:
 def _list_copies(past: Past, name: str) -> Iterator[RestoredVolume]:
     """Yield the volume's data in each restore point that has it within reach, oldest first."""
     for point in past.restore_points:
-        for volume in point.volumes:
+        for volume in _list_saved(point):
             if volume.name == name and volume.kept not in past.unreachable:
                 yield _source(point, volume)
 

@@ -44,7 +44,12 @@ def _restore(team: Team, command: str) -> Result:
     result = actions.release(team, command)
     has_switched = len(team.recovery.restores) > earlier
     if result.code == 0:
-        require("effect", has_switched != ("--dry-run" in command), f"`{command}` does not do what it says")
+        is_intact = "from its removal" in result.text and "comes back as it was removed" not in result.text
+        require(
+            "effect",
+            has_switched != ("--dry-run" in command or is_intact),
+            f"`{command}` does not do what it says",
+        )
     elif "is unchanged" in result.text:
         team.promise("restore", command, lambda: len(team.recovery.restores) == earlier)
     return result
@@ -81,7 +86,7 @@ def refresh_staging(team: Team, rng: Random):
     rows = {row for disk in storage.disks.values() for row in disk.get(target, ())}
     is_right = served <= rows if result.code == 0 else served <= rows or not rows
     require("mix", is_right and not (rows and "is unchanged" in result.text), f"{target} has {rows}")
-    team.must(f"stack rm --volumes --accept stack-data-deleted {STAGING}")
+    team.must(f"stack rm --volumes {STAGING}")
     return True
 
 
@@ -115,6 +120,8 @@ def let_data_expire(team: Team, rng: Random):
         for volume in list(tx.view.volumes()):
             if volume.expires_at and volume.kept_at:
                 tx.put(replace(volume, expires_at=min(volume.expires_at, tx.now)))
+        for point in [point for point in tx.view.all(RestorePoint) if point.is_removal]:
+            tx.put(replace(point, expires_at=tx.now))
 
     team.record("all kept data is due to expire")
     team.terminal.loop.create_task(team.cluster.submit(age))
@@ -135,6 +142,8 @@ def recover_fully(team: Team, rng: Random):
     if _works(team, team.now()):
         require("leftover", team.outside.database() and team.web_versions(), "the stack stays paused")
     for point in _list_points(team):
+        if point.is_removal and not any(volume.kept for volume in point.volumes):
+            continue  # it switches no data
         if point in _list_points(team):  # a restore may end what has kept another one from expiring
             result = _restore(team, f"stack restore --at {int(point.at)} {STACK}")
             is_there = team.recovery.restores and int(team.recovery.restores[-1].at) == int(point.at)

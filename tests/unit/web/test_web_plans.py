@@ -171,9 +171,10 @@ async def test_removing_a_stack_or_its_last_service_names_what_goes_and_stays(tm
             "stays: Volume `shop_uploads`",
             "goes: The anonymous volume of `shop_web` at `/scratch`, whose data goes to its node's trash",
             "goes: Network `shop_default`",
-            "goes: Secret `shop_key`, with its content",
+            "goes: Secret `shop_key`",
             "goes: The history of `shop`: 1 revision, and any Compose files in it",
-            "stays: The variables `PASSWORD`. A new deploy gets them if you accept the risk `variables-inherited`",
+            "stays: A restore point for seven days. To undo the removal, run `pyswarm stack restore shop`",
+            "stays: The variables `PASSWORD`",
         ]
         assert (await plan(ui, "DELETE /api/services/shop_web"))[-4:] == [
             "stays: Stack `shop` without services, with its history and Compose files, until you remove it",

@@ -1,4 +1,4 @@
-"""A deploy that may migrate starts with a checkpoint, which expires, and goes with `stack rm --volumes`."""
+"""A deploy that may migrate starts with a checkpoint, which expires."""
 
 import asyncio
 from dataclasses import replace
@@ -8,10 +8,8 @@ import pytest
 from manager.data.restore_points import checkpoints
 from manager.data.restore_points.checkpoint_plan import CheckpointPlan, plan_checkpoint
 from manager.data.restore_points.expiry import delete_expired, list_expired
-from manager.images.plan import collect_request
-from manager.mounts.volume_generations import kept_volume
 from pyswarm.errors import Invalid, NoSpace
-from pyswarm.objects import DatabaseFiles, StackVariables, Volume, VolumeOwner
+from pyswarm.objects import DatabaseFiles, Volume, VolumeOwner
 from pyswarm.rules.volumes.kept_data import lifetime
 from pyswarm.specs import VolumeSpec
 from tests.unit.restore_points import VERB, intercept, mark_stored, run
@@ -264,48 +262,6 @@ def test_a_checkpoint_goes_with_its_node(shop, project):
         shop.note(volume, node_id="removed")
     shop._call(delete_expired)
     assert not kept(shop)
-
-
-def test_a_shared_volume_keeps_its_kept_data(shop):
-    def keep(tx):
-        uploads = tx.view.by_name(Volume, "shop_uploads")
-        tx.put(kept_volume(tx.view.new_id(), uploads, "shop_uploads.kept", uploads.node_id, "replaced"))
-
-    shop._call(keep)
-    run(shop, "service create -d --name reader --mount src=shop_uploads,dst=/u,readonly " + pinned(1))
-    run(shop, "stack rm -v --yes shop")
-    names = shop.objects(lambda view: {volume.spec.name for volume in view.volumes()})
-    assert names == {"shop_uploads", "shop_uploads.kept"}
-
-
-def test_a_stack_is_removed_with_all_that_it_owns(shop, project):
-    write_shop(project, service(2))
-    run(shop, "deploy")
-    run(shop, "stack env set shop A=1")
-    run(shop, "volume create elsewhere")
-    run(shop, "service create -d --name reader --mount src=shop_uploads,dst=/u,readonly " + pinned(1))
-    refused = run(shop, "stack rm --volumes shop", 1)
-    assert (
-        "loses for good: the data in shop_data; its checkpoints and kept volumes; its stored variables"
-        in refused
-    )
-    assert "shop_web" in specs(shop)
-    assert "Kept volume shop_uploads" in run(shop, "stack rm --volumes --accept stack-data-deleted shop")
-    assert shop.objects(lambda view: sorted(v.spec.name for v in view.volumes())) == [
-        "elsewhere",
-        "shop_uploads",
-    ]
-    assert not shop.objects(lambda view: list(view.all(StackVariables)))
-
-
-def test_the_data_of_a_removed_stack_can_be_deleted_later(shop):
-    shop.note(shop.objects(lambda view: view.revisions("shop")[-1]), images=(pinned(1),))
-    assert "`pyswarm stack rm --volumes shop` deletes it" in run(shop, "stack rm shop")
-    assert shop.objects(collect_request).purged == ()
-    run(shop, "stack rm -v --yes shop")
-    assert shop.objects(collect_request).purged == (pinned(1),)
-    assert not shop.objects(lambda view: list(view.volumes()))
-    assert "Nothing found" in run(shop, "stack rm -v shop")
 
 
 def test_a_bind_is_named_by_its_path(swarm, project):

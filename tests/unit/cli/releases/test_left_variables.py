@@ -1,4 +1,4 @@
-"""A new stack gets the variables of a removed stack of its name only if it asks for them."""
+"""A new stack gets the variables of a removed stack of its name only if it is the same app, or asks for them."""
 
 import re
 import shlex
@@ -36,7 +36,12 @@ def environment(manager) -> tuple[str, ...]:
     return specs(manager)["shop_web"].task.container.env
 
 
-def test_the_refusals_advice_starts_afresh(manager, removal):
+def write_other_app(project, **options) -> None:
+    write(project, {"web": service(2, **options)}, name="shop", **PREVIEWS)
+
+
+def test_the_refusals_advice_starts_afresh(manager, project, removal):
+    write_other_app(project, env_file=".env")
     assert "Kept the variables KEY, TOKEN" in removal and "Kept the previews' variables TEST_KEY" in removal
     manager("stack", "env", "set", "shop", "KEY=new")
     text = manager("deploy", code=1).stderr
@@ -46,17 +51,18 @@ def test_the_refusals_advice_starts_afresh(manager, removal):
     assert environment(manager) == ("KEY=new",)
 
 
-def test_the_removals_advice_brings_the_stack_back(manager, removal):
-    manager("deploy", *shlex.split(re.search("its deploy with `(.*?)`", removal)[1]))
+def test_the_same_deploy_brings_the_stack_back(manager, removal):
+    assert "--accept" not in removal
+    manager("deploy")
     assert environment(manager) == (f"KEY={OLD}", f"TOKEN={OLD}")
 
 
 def test_one_acceptance_keeps_the_variables_that_a_deploy_uses(manager, project, removal):
-    write(project, {"web": service(environment=["KEY"])}, name="shop", **PREVIEWS)
+    write_other_app(project, environment=["KEY"])
     manager("deploy", "--accept", RISK)
     assert environment(manager) == (f"KEY={OLD}",)
     manager("deploy")
-    write(project, {"web": service(env_file=".env")}, name="shop", **PREVIEWS)
+    write_other_app(project, env_file=".env")
     assert "would get TOKEN," in manager("deploy", code=1).stderr
     assert "stack env unset --previews shop TEST_KEY" in deploy_preview(manager, "a", code=1).stderr
 
@@ -83,6 +89,20 @@ def test_a_kept_volume_gets_its_generated_password_again(manager, project):
     assert environment(manager) == before
 
 
+@pytest.mark.parametrize(("volume", "code"), [("data", 0), ("other", 1)])
+def test_only_the_old_volumes_bring_all_old_variables(manager, project, volume, code):
+    def deploy(version: int, volume: str, *names: str, code: int = 0) -> None:
+        web = service(version, environment=list(names), volumes=[f"{volume}:/db"])
+        write(project, {"web": web}, name="shop", volumes={volume: {}})
+        manager("deploy", "--accept", "data-left-in-volume", code=code)
+
+    manager("stack", "env", "set", "shop", f"KEY={OLD}")
+    deploy(1, "data", "KEY")
+    manager("stack", "rm", "shop")
+    deploy(2, volume)
+    deploy(3, volume, "KEY", code=code)
+
+
 def test_an_earlier_releases_removal_is_recognized(manager, removal):
     manager("stack", "env", "set", "blog", "KEY=for-its-first-deploy")
 
@@ -104,4 +124,5 @@ def test_a_removal_piece_by_piece_counts_but_recreating_a_service_does_not(manag
         manager("deploy")
         manager("service", "rm", "shop_web")
     manager("network", "rm", "shop_default")
+    write_other_app(project, environment=["KEY"])
     assert f"{RISK}: this deploy would get KEY," in manager("deploy", code=1).stderr

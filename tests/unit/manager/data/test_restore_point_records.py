@@ -142,9 +142,9 @@ def test_a_moment_keeps_its_images_and_secrets_until_it_is_pruned(shop, project)
     configure(shop, DATABASE)
     point = record(shop, "a", DATABASE)
     shop("stack", "rm", "shop")
-    assert [bool(m.removed_at) for m in shop.objects(lambda view: view.stack("shop").restore_points)] == [
-        True
-    ]
+    backup, removal = shop.objects(lambda view: view.stack("shop").restore_points)
+    assert backup.removed_at
+    shop._call(lambda tx: tx.delete(removal))
     (secret,) = shop.objects(lambda view: list_files(view, find_definition_of(view, point)))
     assert secret.spec.data == b"key 1" and pinned(1) in shop.objects(needed_images)
 
