@@ -392,11 +392,15 @@ def _authorize_domains(view: View, before: Object | None, after: Service) -> Non
 
 
 def _is_named_by_managers(view: View, obj: Object) -> bool:
-    """Return whether this is a scratch volume, or a removed anonymous volume that its stack's restore brings back."""
+    """Return whether this is a scratch volume, a removal's restore point, or an anonymous volume that comes back."""
     if not isinstance(obj, Volume):
         return False
     saved = (entry for point in view.stack(stack_of(obj)).restore_points for entry in point.volumes)
-    return obj.is_scratch or any(entry.owner and entry.name == obj.spec.name for entry in saved)
+    return (
+        obj.is_scratch
+        or bool(obj.original)
+        or any(entry.owner and entry.name == obj.spec.name for entry in saved)
+    )
 
 
 def _authorize_owners(view: View, spec: ServiceSpec, used: Iterable[_Lendable]) -> None:

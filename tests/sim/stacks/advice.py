@@ -87,6 +87,9 @@ def _find_advice(team: Team, missing: set[int]) -> Iterator[str]:
                         target = database.volumes[storage.ledger.writes[max(rows)].path]
                         meant = [v.spec.name for ref in (ref, *targets) for v in _find_volumes(team, ref)]
                         yield command if meant == [name, target] else f"volume copy {name} {target}"
+    for name, rows in team.undo.read_listed(missing).items():
+        if rows := rows & missing:
+            yield f"volume copy {name} {database.volumes[storage.ledger.writes[max(rows)].path]}"
 
 
 def _find_volumes(team: Team, ref: str) -> list:

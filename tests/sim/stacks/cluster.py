@@ -43,7 +43,7 @@ WORKERS = (
     "disk check",
     "volume removals",
     "kept data",
-    "scratch volumes",
+    "kept data on the nodes",
     "volume replicas",
     "volume backups",
     "releases",

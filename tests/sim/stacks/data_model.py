@@ -33,7 +33,6 @@ class DataModel:
         self._expects_loss = False
         """Whether the user has asked for other data, or been told of it, since the database last served."""
         self._last_served: set[int | str] = set()
-        self._removed: list[str] = []
         self._recent = ""
         """What the user has been told since the database last served."""
         self._disposable = {DATA} if "disposable volumes" in features else set()
@@ -60,7 +59,8 @@ class DataModel:
         self._expects_loss |= bool(_REPLACES_DATA.search(command))
 
     def note_removal(self, names: Collection[str]) -> None:
-        self._removed += sorted(names)
+        """The database may start anew. The rows stay owed."""
+        self._expects_loss |= not set(self._outside.newest_volumes().values()).isdisjoint(names)
 
     def served(self) -> set[int | str]:
         databases = (c for c in self._outside.containers if c.volumes and c.serves)
@@ -120,16 +120,6 @@ class DataModel:
 
     def _accept_promised_losses(self) -> None:
         self._give_up_disposable()
-        current = set(self._outside.newest_volumes().values()).difference(self._removed)
-        disks = self._storage.disks.values()
-        in_use = {row for disk in disks for name in current for row in disk.get(name, ())}
-        for (
-            name
-        ) in self._removed:  # the user has removed the volume, also if a node that is down keeps its files
-            rows = self._storage.removed.pop(name, set()).union(*(disk.get(name, ()) for disk in disks))
-            self._ledger.give_up(rows - in_use)
-            self._last_served -= rows - in_use
-        self._removed.clear()
         while self._storage.failovers:
             volume, node, copied_at = self._storage.failovers.pop()
             undoes = copied_at < self.replaced_at.get(volume, 0.0)

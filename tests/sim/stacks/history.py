@@ -1,6 +1,7 @@
 """One history with all features: a seed chooses which are on and what happens. A failing history can be shrunk."""
 
 import asyncio
+import itertools
 import tempfile
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
@@ -344,7 +345,7 @@ def _take(step: Step, team: Team, exercised: set[str]) -> None:
 
 
 def _fakes(team: Team) -> dict[str, object]:
-    random = Random(0)
+    random, numbers = Random(0), itertools.count()
     return process.fakes(team.terminal.loop, team.repository, team.cluster.client) | {
         "manager.bundles.storage.COLLECT_PERIOD": 30.0,  # within the time that a step settles
         "manager.releases.git.remote.opened": team.repository.opened,
@@ -355,6 +356,7 @@ def _fakes(team: Team) -> dict[str, object]:
         "cli.releases.run.has_input": lambda: False,
         "cli.releases.run.terminals": lambda: False,
         "cli.releases.run.RandomIds": lambda: team.cluster.ids,
+        "node_agent.volumes.kept.RandomIds": lambda: SimpleNamespace(new_id=lambda: f"{next(numbers):04}"),
         "cli.compose.run.time": SimpleNamespace(monotonic=team.terminal.loop.time),
         "manager.users.passwords.digest": str.encode,
     }

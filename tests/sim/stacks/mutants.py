@@ -15,7 +15,6 @@ from cli.compose.run import Foreground
 from manager import query
 from manager.auth import permissions, rbac
 from manager.data.moves.restore_members import members_to_restore
-from manager.data.replacements import scratch_remover
 from manager.data.replicas import failover as volume_failover
 from manager.data.requests import changes as volume_changes
 from manager.data.restore_points import checkpoints, expiry, replaced
@@ -79,7 +78,7 @@ from tests.sim.stacks.history import (
     Step,
 )
 from tests.sim.stacks.previews import deploy_preview, let_previews_expire, remove_preview
-from tests.sim.stacks.recovery_actions import recover_fully, remove_database_volume, roll_back_with_data
+from tests.sim.stacks.recovery_actions import let_data_expire, recover_fully, roll_back_with_data
 from tests.sim.stacks.risky_actions import (
     close_port_with_a_crash,
     deploy_database_port,
@@ -568,18 +567,18 @@ RECOVERY_MUTANTS = {
         rbac, "_is_named_by_managers", _always(False), "does not restore", _ALL_MOMENTS
     ),
     "scratch volumes stay": Mutant(
-        scratch_remover,
-        "_find_unused",
+        expiry,
+        "_list_unused_scratch",
         _always([]),
         "stay after all faults",
         History(("known database",), (Step(deploy), Step(roll_back_with_data), Step(recover_fully))),
     ),
-    "the checkpoint of a removed volume expires": Mutant(
+    "a checkpoint expires while its volume is out of reach": Mutant(
         expiry,
         "list_expired",
         lambda view, now: [volume for volume in view.volumes() if 0 < volume.expires_at <= now],
         "only copy",
-        History(("known database",), (Step(deploy), Step(remove_database_volume))),
+        History(("known database",), (Step(deploy), Step(cut_power), Step(let_data_expire))),
     ),
 }
 MUTANTS |= RISK_MUTANTS | RECOVERY_MUTANTS

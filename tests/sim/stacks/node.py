@@ -8,14 +8,16 @@ import asyncio
 import json
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from dataclasses import dataclass, field, replace
 
 from node_agent import fence
+from node_agent.housekeeping import SWEEP_PERIOD
 from node_agent.interfaces import VolumeDataMissing
 from node_agent.task import written_volumes
 from node_agent.task.disks import POLL_PERIOD
 from node_agent.task.lifecycle import start_error
+from node_agent.volumes.store import LocalVolume
 from pyswarm.api import (
     AnswerMessage,
     Demand,
@@ -26,20 +28,25 @@ from pyswarm.api import (
     UpdateStatusRequest,
 )
 from pyswarm.errors import PyswarmError
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import (
     Assignments,
     ContainerStats,
     DatabaseFiles,
     MountContent,
+    NodeDescription,
     ProxyReport,
     RouteAnswer,
     Task,
     TaskState,
     TaskTraffic,
     Volume,
+    terminal,
 )
+from pyswarm.objects.anonymous_volumes import generated_name
 from pyswarm.rules.data.contents import declared_place
 from pyswarm.rules.tasks.route_checks import checked_routes
+from pyswarm.rules.volumes.kept_data import INFIX
 from pyswarm.specs import STACK_LABEL
 from pyswarm.status.codes import Code
 from tests.sim.agent import LocalTask, cancel_all
@@ -182,6 +189,16 @@ class Node(StackAgent):
         self._records = {id: volume for id, volume in known.items() if id not in assignments.removed_volumes}
         self._records |= {volume.id: volume for volume in assignments.volumes}
         super().apply(assignments)
+        self._release_volumes()
+
+    async def _supervise(self, local: LocalTask) -> None:
+        await super()._supervise(local)
+        self._release_volumes()
+
+    def _release_volumes(self) -> None:
+        self.volumes.release(
+            {id for id, local in self.tasks_by_id.items() if not terminal(local.status.state)}
+        )
 
     def _is_mounted(self, volume: str) -> bool:
         return any(volume in _volumes(task).values() for task in self.running())
@@ -222,8 +239,8 @@ class Node(StackAgent):
             require(self.data_disk.is_mounted, "empty start: {} runs without its node's disk", task)
             self.data_disk.record_start()
         records = {volume.spec.name: volume for volume in self._records.values()}
-        for name in _volumes(task).values():
-            if not self.volumes.mount(name, records.get(name)):
+        for path, name in _volumes(task).items():
+            if not self.volumes.mount(self._describe_mount(task, path, records.get(name)), records.get(name)):
                 await self._end(local, TaskState.REJECTED, start_error(VolumeDataMissing(name)))
                 return
         args = task.spec.container.args
@@ -245,10 +262,17 @@ class Node(StackAgent):
         elif container.stack != STAGING:
             self._outside.preview_containers.append(container)
             for volume in container.volumes.values():
-                if not self.volumes.disk.get(volume):
-                    self.volumes.stacks[volume] = container.stack
                 self._append(volume, container.stack)
         await written_volumes.check(Assigned(self, local), self)
+
+    def _describe_mount(self, task: Task, path: str, record: Volume | None) -> LocalVolume:
+        """Return the volume that a task creates if the node lacks it."""
+        name, now = _volumes(task)[path], self._clock.now()
+        if name == generated_name(task.id, path):
+            self.volumes.store.origins[name] = f"{task.service_name}.{task.slot or task.node_id}:{path}"
+            return LocalVolume(name=name, created=now, anonymous=True, task_id=task.id, stack=stack_of(task))
+        mounted = (mount.volume_labels for mount in task.spec.container.mounts if mount.target == path)
+        return LocalVolume(name=name, created=now, labels=record.spec.labels if record else next(mounted, {}))
 
     async def _pass_trial(self, local: LocalTask) -> bool:
         """Hold the task back while it fails its checks, and return whether it goes on to get visitors."""
@@ -320,21 +344,41 @@ class Node(StackAgent):
         self._outside.storage.store(self.node_id, volume, (*self.volumes.disk.get(volume, ()), row))
 
     async def keep_if_written(self, task: Task, path: str) -> bool:
+        if (name := generated_name(task.id, path)) in _volumes(task).values() and name in self.volumes.disk:
+            self.volumes.store.keep_if_written(name)
         return bool(_role(task)) or await super().keep_if_written(task, path)
 
     # ------------------------------------------------------------------------------------ the session
 
     async def _serve(self, dispatcher) -> None:
-        named = (name for name in self.volumes.disk if name.startswith(STACK))
-        self.description = replace(self.description, volumes=tuple(sorted(named)))
+        self.description = self._describe()
         await super()._serve(dispatcher)
+
+    def _describe(self) -> NodeDescription:
+        uses = self.volumes.uses
+        return replace(self.description, volumes=uses.held(), findings=uses.kept.findings)
 
     def _session_parts(self, dispatcher, first, peer) -> list[Coroutine]:
         return [
             *super()._session_parts(dispatcher, first, peer),
             self._report_usage(dispatcher, first.session_id, peer),
             self._listen(dispatcher, first.session_id, peer),
+            self._report_restore_points(dispatcher, first.session_id, peer),
         ]
+
+    async def _report_restore_points(self, dispatcher, session: str, peer) -> None:
+        """Describe the node again when it has gained or lost one."""
+        while True:
+            await asyncio.sleep(SWEEP_PERIOD)
+            described = (
+                {name for name in self.description.volumes if INFIX in name},
+                self.description.findings,
+            )
+            kept = self.volumes.uses.kept
+            if described != (kept.names(), kept.findings) and not self.partitioned:
+                self.description = self._describe()
+                request = UpdateStatusRequest(session_id=session, description=self.description)
+                await dispatcher.update_status(request, peer)
 
     async def _report_usage(self, dispatcher, session: str, peer) -> None:
         while True:
@@ -421,7 +465,9 @@ class Node(StackAgent):
             async for reply in self._outside.images.answer(command):
                 yield reply
             return
-        await self._work(self._duration(verb, arguments))
+        source = {"send": arguments.get("name"), "clone": arguments.get("source")}.get(verb)
+        with self.volumes.uses.kept.reading(source) if source else nullcontext():
+            await self._work(self._duration(verb, arguments))
         if arguments.get("stepwise"):  # the leader says when to freeze
             yield NodeReply(kind="data", data=b"{}")
             await steps.acquire()
@@ -431,4 +477,5 @@ class Node(StackAgent):
         if verb == "snapshot":
             yield NodeReply(kind="data", data=b"0.1")
             await input_ended.wait()
-        yield NodeReply(kind="result", text=json.dumps({} if result is None else result))
+        is_empty = result is None and verb != "trash-removed"
+        yield NodeReply(kind="result", text=json.dumps({} if is_empty else result))

@@ -14,6 +14,7 @@ from tests.sim.stacks.project import DATA, STACK, STAGING
 from tests.sim.stacks.team import Team
 from tests.sim.stacks.terminal import Result
 
+DAY = 86_400.0
 CLEAN_UP = 400.0
 """Seconds within which the managers remove what an interrupted checkpoint or restore has left."""
 PHASES = ("filling", "pausing", "stopping", "open", "committed", "committed")
@@ -105,7 +106,7 @@ def remove_with_volumes(team: Team, rng: Random):
 
 
 def remove_database_volume(team: Team, rng: Random):
-    """Leave only the kept data of the database for two weeks, and start anew."""
+    """Leave only the restore points of the database for two weeks, and start anew."""
     actions.release(team, f"stack rm --detach=false --timeout 1m {STACK}")
     volume_actions.run_removal(team, f"volume rm {team.outside.newest_volumes()[DATA]}", team.user)
     let_data_expire(team, rng)
@@ -114,16 +115,23 @@ def remove_database_volume(team: Team, rng: Random):
 
 
 def let_data_expire(team: Team, rng: Random):
-    """Two weeks pass, as far as kept data can tell."""
+    _let_days_pass(team, 14)
+
+
+def let_six_days_pass(team: Team, rng: Random):
+    _let_days_pass(team, 6)
+
+
+def _let_days_pass(team: Team, days: int) -> None:
+    """Time passes, as far as the restore points on the nodes can tell."""
 
     def age(tx: Transaction) -> None:
-        for volume in list(tx.view.volumes()):
-            if volume.expires_at and volume.kept_at:
-                tx.put(replace(volume, expires_at=min(volume.expires_at, tx.now)))
-        for point in [point for point in tx.view.all(RestorePoint) if point.is_removal]:
-            tx.put(replace(point, expires_at=tx.now))
+        points = [volume for volume in tx.view.volumes() if volume.expires_at and volume.kept_at]
+        for point in (*points, *(point for point in tx.view.all(RestorePoint) if point.is_removal)):
+            tx.put(replace(point, expires_at=point.expires_at - days * DAY))
+        team.undo.note_days((point.spec.name for point in points), days)
 
-    team.record("all kept data is due to expire")
+    team.record(f"{days} days pass")
     team.terminal.loop.create_task(team.cluster.submit(age))
 
 
@@ -162,7 +170,13 @@ RELEASES = {actions.deploy: 4, actions.deploy_broken: 2}
 ACTIONS = (
     COMMANDS
     | RELEASES
-    | {let_data_expire: 2, volume_actions.back_up: 2, volume_actions.move_volume: 1, actions.rename: 0.5}
+    | {
+        let_data_expire: 2,
+        let_six_days_pass: 1,
+        volume_actions.back_up: 2,
+        volume_actions.move_volume: 1,
+        actions.rename: 0.5,
+    }
     | {actions.cut_power: 1, actions.partition: 1, actions.repair: 2}
 )
 FAULTS = actions.FAULTS | {kill_client: 3, actions.interrupt: 2, let_data_expire: 1}

@@ -4,6 +4,7 @@ import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
+from pyswarm.docker.labels import KEPT_CAUSE, KEPT_OF
 from pyswarm.objects import NodeState, RestorePoint, StackRevision, Volume
 from pyswarm.specs import STACK_LABEL
 from tests.sim.invariants import World
@@ -33,8 +34,8 @@ class RecoveryModel:
         self._cluster, self._now, self._exercised = cluster, now, cluster.rules.exercised
         self._outside, self._storage = cluster.outside, cluster.outside.storage
         self.restores: list[Restore] = []
-        self.is_removing = False
-        """Whether a user is deleting volumes."""
+        self.is_purging = False
+        """Whether a user is deleting restore points."""
         self._codes: list[tuple[float, Code]] = [(0.0, {})]
         """What the stack's specs have been, and since when."""
         self._may_lack_files = False
@@ -66,7 +67,7 @@ class RecoveryModel:
         elif not scratch and _list_switching(before):
             self._check_data(self.restores[-1])
         for id, old in before.volumes.items():
-            if id not in after.volumes and old.expires_at and not self.is_removing:
+            if id not in after.volumes and 0 < old.expires_at <= self._now() and not self.is_purging:
                 self._check_expiry(old, after)
 
     def _note_restore(self, scratch: dict[str, str], code: Code) -> None:
@@ -103,20 +104,26 @@ class RecoveryModel:
                 require("mix", is_restored, f"{other.service} runs {other.version} on the data of {code}")
 
     def _check_expiry(self, kept: Volume, world: World) -> None:
-        """Its original has data on a node that is up, and only rows that a user has replaced are lost with it."""
+        """If its volume has gone on, that has data on a node that is up, and only rows that a user has replaced or
+        given up are lost."""
         name, disks, ledger = kept.spec.name, self._storage.disks, self._storage.ledger
-        if kept.is_checkpoint and not kept.kept_at:  # it was never completed
-            return
         volumes = {volume.spec.name: volume for volume in world.volumes.values()}
-        original = volumes.get(name.rpartition(".kept-")[0])
-        home = original and world.nodes.get(original.node_id)
+        original = volumes.get(kept.spec.labels[KEPT_OF])
+        has_gone_on = original and original.meta.created_at <= kept.meta.created_at
+        is_earlier_state = has_gone_on and kept.spec.labels[KEPT_CAUSE] in (
+            "checkpoint",
+            "replaced",
+            "failover",
+        )
+        if not (is_earlier_state and kept.kept_at and name in disks[kept.node_id]):
+            return
+        home = world.nodes.get(original.node_id)
         is_spare = home and home.status.state == NodeState.READY and original.spec.name in disks[home.id]
         require("only copy", is_spare, f"{name} expires, although its original is out of reach")
         others = (rows for disk in disks.values() for other, rows in disk.items() if other in volumes)
-        lost = ledger.writes.keys() & set(disks[kept.node_id].get(name, ())).difference(*others)
+        lost = ledger.owed & set(disks[kept.node_id].get(name, ())).difference(*others)
         unasked = lost - self._storage.superseded
         require("only copy", not unasked, f"{name} expires with {ledger.describe(unasked)}")
-        ledger.give_up(lost)
         self._exercised.add(f"expiry: {'a checkpoint' if kept.is_checkpoint else 'replaced data'}")
 
     # ------------------------------------------------------------------------------------ after each step

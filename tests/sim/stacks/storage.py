@@ -3,18 +3,22 @@
 import hashlib
 import json
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import dataclass, field
 
+from node_agent.volumes.store import LocalVolume
+from pyswarm.api.node_commands import GiveUpVolume
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict, NotFound, Unavailable
-from pyswarm.objects import Generation, Volume
+from pyswarm.identity.stack_names import stack_of
+from pyswarm.objects import Volume
 from pyswarm.plumbing.clock import rfc3339
 from pyswarm.rules.volumes import generations
 from pyswarm.rules.volumes.kept_data import kept_labels, kept_name
 from tests.sim.clock import VirtualClock
 from tests.sim.invariants import require
 from tests.sim.stacks.ledger import Ledger, Rows
+from tests.sim.stacks.local_volumes import MemoryStore, MemoryVolumeUses
 from tests.sim.stacks.project import STACK, STAGING
 
 
@@ -43,7 +47,7 @@ class Storage:
     ledger: Ledger = field(default_factory=Ledger)
     failovers: list[tuple[str, str, float]] = field(default_factory=list)
     """The volume, the node and the time of each replica on which a database has started since the last check."""
-    removed: dict[str, set[int | str]] = field(default_factory=lambda: defaultdict(set))
+    deleted: dict[str, set[int | str]] = field(default_factory=lambda: defaultdict(set))
     """The rows that nodes have deleted for good since the last check, by volume."""
     replacements: int = 0
     """How often a move, a copy or a restore has put data in place."""
@@ -96,12 +100,9 @@ class VolumeCommands:
     def __init__(self, node: str, storage: Storage, is_mounted: Callable[[str], bool]) -> None:
         self._node, self._storage, self._is_mounted = node, storage, is_mounted
         self.disk = storage.disks[node]
-        self._kept: dict[str, dict] = {}
-        self.replicas: dict[str, float] = {}
-        """The time of each volume that is a replica, and that no task has written to."""
-        self._generations: dict[str, Generation | None] = {}
-        self.stacks: dict[str, str] = {}
-        """The stack in the label of each volume that a preview's task has created."""
+        self.store = MemoryStore(self.disk, lambda name, rows: storage.deleted[name].update(rows))
+        self.uses = MemoryVolumeUses(self.store, is_mounted)
+        self.replicas, self._generations = self.store.replicas, self.store.generations
         self.arriving: dict[str, tuple[str, Rows]] = {}
         self._cloned_from: dict[str, str] = {}
 
@@ -111,8 +112,9 @@ class VolumeCommands:
         )
         return stored if name in self.disk else None
 
-    def mount(self, name: str, record: Volume | None) -> bool:
+    def mount(self, wanted: LocalVolume, record: Volume | None) -> bool:
         """Give a task a volume for writing. Returns False if the node refuses."""
+        name = wanted.name
         if record is not None and record.node_id == self._node:
             if not generations.may_serve(record, self._stored(name)):
                 return False
@@ -120,13 +122,19 @@ class VolumeCommands:
                 self._generations[name] = generations.generation_of(record)
         if copied_at := self.replicas.pop(name, None):
             self._storage.failovers.append((name, self._node, copied_at))
-        self.create(name)
+        self.store.create(wanted)
+        self.store.written.add(name)
         return True
 
-    def create(self, name, **_):
-        is_new = name not in self.disk
-        self.disk.setdefault(name, ())
-        return is_new
+    def release(self, running: Collection[str]) -> None:
+        """Discard the anonymous volumes of all tasks but these."""
+        for volume in self.store.list():
+            if volume.anonymous and volume.task_id not in running and not self._is_mounted(volume.name):
+                self.uses.discard(volume.name, "discarded")
+
+    def create(self, name, labels=None, **_):
+        wanted = LocalVolume(name=name, labels=labels or {}, created=VirtualClock().now())
+        return self.store.create(wanted) is wanted
 
     def copies(self, names=(), **_):
         return [
@@ -136,7 +144,7 @@ class VolumeCommands:
                 "Generation": stored.generation and generations.to_json(stored.generation),
                 "CopiedAt": rfc3339(stored.replica_time) if stored.replica_time else "",
             }
-            for name in names or self.disk
+            for name in names or (each.name for each in self.store.list() if not each.is_anonymous)
             if (stored := self._stored(name))
         ]
 
@@ -148,58 +156,34 @@ class VolumeCommands:
 
     def ls(self, **_):
         return [
-            {
-                "Name": name,
-                "Labels": {},
-                "Anonymous": len(name) == 64,
-                "Tasks": ["a task"] * self._is_mounted(name),
-            }
-            for name in self.disk
-            if name not in self._kept
+            {"Name": volume.name, "Labels": volume.labels, "Anonymous": volume.anonymous, "Tasks": tasks}
+            for volume in self.store.list()
+            if (tasks := self.uses.users_of(volume.name)) or not volume.is_kept
         ]
 
     def rm(self, name, moved=False, **_):
-        if name not in self.disk:
-            raise NotFound(f"volume {name} is not on this node")
-        if rows := self._take(name):
-            now = VirtualClock().now()
-            if moved and name not in self._kept:
-                self._keep(kept_name(name, now, self._node[-4:]), kept_labels(name, "moved"), rows)
-            elif not moved:
-                self._storage.removed[name].update(rows)
-                self._keep(kept_name(name, now, self._node[-4:]), kept_labels(name, "removed"), rows)
+        if moved:
+            self.uses.discard_moved(name, readers=())
+        else:
+            self.uses.remove(name)
         return {"Name": name}
 
-    def _take(self, name: str) -> Rows:
-        self._check_unused(name)
-        self.replicas.pop(name, None)
-        self._generations.pop(name, None)
-        return self.disk.pop(name, ())
-
-    def _keep(self, name, labels, rows):
-        self.disk[name], self._kept[name] = rows, {"name": name, "labels": labels, "at": VirtualClock().now()}
-
     def kept(self):
-        return [kept for name, kept in self._kept.items() if name in self.disk]
+        return [
+            {"name": each.name, "labels": each.labels, "at": each.kept_at} for each in self.uses.kept.list()
+        ]
 
-    def trash_removed(self, name, volume_id, kept_as="", labels=None, **_):
-        generation = self._generations.get(name)
-        if name in self.disk and (
-            generation is None or generation.volume_id == volume_id or name in self._kept
-        ):
-            rows = self._take(name)
-            self._storage.removed[name].update(rows)
-            if rows and kept_as:
-                self._keep(kept_as, labels, rows)
-        return self._kept.get(kept_as)
+    def trash_removed(self, **fields):
+        request = GiveUpVolume(**fields)
+        self.uses.give_up(request, request.removed_at)
+        return next((kept for kept in self.kept() if kept["name"] == request.kept_as), None)
 
     def forget(self, stack, volumes=(), keep=(), **_):
         """Answer `preview.forget`."""
-        labelled = (name for name, labelled_as in self.stacks.items() if labelled_as == stack)
-        for name in sorted({*volumes, *labelled} - set(keep)):
-            self._storage.removed[name].update(self._take(name))
-        for name in [name for name in self._kept if stack in self.disk.get(name, ())]:
-            self._take(name)
+        for volume in self.store.list():
+            names = {volume.name, volume.labels.get(KEPT_OF)}
+            if (stack_of(volume) == stack or not names.isdisjoint(volumes)) and names.isdisjoint(keep):
+                self.uses.delete(volume.name)
 
     def snapshot(self, number, since, **_):
         for name in since:
@@ -226,11 +210,15 @@ class VolumeCommands:
     def checkpoint(self, copies, dry_run=False, **_):
         if not dry_run:
             for name, kept in copies.items():
-                self._keep(kept, kept_labels(name, "checkpoint"), self._read(name))
+                self._add(kept, kept_labels(name, "checkpoint"), self._read(name))
             self._storage.checkpoints.update(copies.values())
 
     def seed(self, name, source, **_):
-        self.disk[name] = self._read(source)
+        self._add(name, {}, self._read(source))
+
+    def _add(self, name: str, labels: dict[str, str], rows: Rows) -> None:
+        self.create(name, labels)
+        self.disk[name] = rows
 
     def swap_obstacle(self, name):
         return ""
@@ -247,17 +235,16 @@ class VolumeCommands:
         if not (unless_marked and self._generations.get(name)):
             self.replicas.pop(name, None)
 
-    def settle(self, name, copied=0.0, generation=None, labels=(), **_):
+    def settle(self, name, copied=0.0, generation=None, labels=None, **_):
         self._check_unused(name)
-        if KEPT_OF in labels:
-            self._kept[name] = {"name": name, "labels": labels, "at": VirtualClock().now()}
         kept, incoming = "", generations.from_json(generation)
         if name not in self.arriving and name not in self.disk:
             raise Conflict(f"volume {name}: its data has not arrived on this node")
+        self.create(name, labels)
         if name in self.arriving:
-            if self.disk.get(name) and not generations.may_overwrite(self._stored(name), incoming):
-                kept = f"{name}.kept-{VirtualClock().now():.0f}-{self._node}"
-                self._keep(kept, kept_labels(name, "replaced"), self.disk[name])
+            if self.disk[name] and not generations.may_overwrite(self._stored(name), incoming):
+                kept = kept_name(name, VirtualClock().now(), f"{self._node}{len(self.disk):02}")
+                self._add(kept, kept_labels(name, "replaced"), self.disk[name])
             replaced = self.disk.get(name, ())
             source, rows = self.arriving.pop(name)
             self._storage.store(self._node, name, rows)
@@ -277,7 +264,9 @@ class VolumeCommands:
     def settle_group(self, labels, copied, generations, **_):
         for name in labels:
             self._check_unused(name)
-        return {name: self.settle(name, copied, generations.get(name))["kept"] for name in labels}
+        return {
+            name: self.settle(name, copied, generations.get(name), labels[name])["kept"] for name in labels
+        }
 
     def _check_unused(self, name: str) -> None:
         if self._is_mounted(name):

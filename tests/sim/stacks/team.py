@@ -8,6 +8,7 @@ from pyswarm.errors import accept_flags
 from pyswarm.objects import Channel, StackRevision, Volume
 from pyswarm.rules.stacks.generated_values import is_value
 from pyswarm.rules.stacks.revisions import in_progress
+from pyswarm.rules.volumes.kept_data import is_kept, without_kept
 from pyswarm.specs import STACK_LABEL
 from pyswarm.status.risks import RISK_NAMES
 from pyswarm.transport.rpc import Peer
@@ -23,6 +24,7 @@ from tests.sim.stacks.reach_model import ReachModel
 from tests.sim.stacks.recovery_model import RecoveryModel
 from tests.sim.stacks.repository import BranchedRepository
 from tests.sim.stacks.terminal import INTERRUPTED, KILLED, Result, Terminal
+from tests.sim.stacks.undo_model import UndoModel
 from tests.sim.stacks.views import Report, Views
 
 SETTLE = 80.0
@@ -55,6 +57,7 @@ class Team:
         self.data = DataModel(self.outside, features)
         self.reach = ReachModel(self.cluster.rules.exercised)
         self.recovery = RecoveryModel(self.cluster, self.now)
+        self.undo = UndoModel(terminal)
         self.omissions = OmissionModel()
         self.repository = BranchedRepository()
         self.previews = PreviewModel(self.cluster, self.now)
@@ -146,8 +149,12 @@ class Team:
         )
 
     def own_volumes(self) -> list[Volume]:
-        volumes = self.cluster.server.world.volumes.values()
+        volumes = without_kept(self.cluster.server.world.volumes.values())
         return [volume for volume in volumes if volume.spec.labels.get(STACK_LABEL) == STACK]
+
+    def kept_volumes(self) -> list[Volume]:
+        """Return the records of the restore points on the nodes."""
+        return [volume for volume in self.cluster.server.world.volumes.values() if is_kept(volume)]
 
     def must(self, command: str, input: str = "") -> None:
         result = self.run(command, ADMIN, input)
@@ -234,6 +241,7 @@ class Team:
         self.reach.check()
         self.reach.check_tables(sorted(self.cluster.agents.keys() - self.cluster.lost_nodes()))
         self.previews.check(began)
+        self.undo.check()
         self.data.check()
         self.recovery.check_files()
         if self.outside.storage.snapshots:

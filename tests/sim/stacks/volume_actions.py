@@ -7,6 +7,7 @@ from random import Random
 from node_admin.backups import recovery, volumes
 from node_admin.backups.new_machine import INHERENT_RISKS
 from node_admin.backups.survivors import Survey
+from pyswarm.docker.labels import KEPT_OF
 from pyswarm.objects import Node, VolumeBackups
 from pyswarm.plumbing.clock import rfc3339
 from pyswarm.transport.rpc import Peer
@@ -198,13 +199,9 @@ def reassign_volumes(team: Team, rng: Random):
 
 
 def run_removal(team: Team, command: str, peer: Peer) -> Result:
-    """The command prints what it has removed, unless it is cut short."""
     listed = {volume.spec.name for volume in team.own_volumes()}
-    team.recovery.is_removing = True
     result = team.run(command, peer)
-    team.recovery.is_removing = False
-    gone = listed - {volume.spec.name for volume in team.own_volumes()}
-    team.data.note_removal(gone if result.code or command.startswith("stack rm") else result.stdout.split())
+    team.data.note_removal(listed - {volume.spec.name for volume in team.own_volumes()})
     return result
 
 
@@ -223,7 +220,39 @@ def prune_volumes(team: Team, rng: Random):
 
 
 def purge(team: Team, rng: Random):
-    team.run("volume purge --all --force", ADMIN)
+    """Delete one restore point for good, those of one volume, or all."""
+    if not (points := team.kept_volumes()):
+        return False
+    one = rng.choice(points)
+    name = one.spec.labels[KEPT_OF]
+    of_volume = [point for point in points if point.spec.labels[KEPT_OF] == name]
+    ref, chosen = rng.choice(((one.id[:8], [one]), (name, of_volume), ("--all", points)))
+    team.undo.allow_deletion((point.spec.name for point in chosen), "is purged")
+    team.recovery.is_purging = True
+    result = team.run(f"volume purge --force {ref}", ADMIN)
+    team.recovery.is_purging = False
+    if result.code == 0:
+        left = [p.spec.name for p in team.kept_volumes() if p.id in {point.id for point in chosen}]
+        require("effect", not left, f"`volume purge` leaves {left}")
+    return True
+
+
+def fill_disk(team: Team, rng: Random):
+    """For a moment, a node's disk runs so short that some of its restore points give way, or all."""
+    agents = [a for a in team.cluster.agents.values() if a.up and a.volumes.uses.kept.names()]
+    if not agents:
+        return False
+    agent = rng.choice(agents)
+    kept = agent.volumes.uses.kept
+
+    def run_short() -> None:
+        before = kept.names()
+        kept.run_short(rng.randrange(len(before) or 1))
+        team.record(f"the disk of {agent.node_id} runs short, and {sorted(before - kept.names())} give way")
+        team.undo.allow_deletion(before - kept.names(), "gives way")
+
+    team.terminal.loop.call_soon(run_short)
+    return True
 
 
 # -------------------------------------------------------------------------------------------- the service
@@ -278,5 +307,5 @@ COMMANDS = {
     scale_database: 1,
     run_command: 1,
 }
-ACTIONS = COMMANDS | {recover: 2, fill_staging: 1, restore_older_state: 1}
+ACTIONS = COMMANDS | {recover: 2, fill_staging: 1, restore_older_state: 1, fill_disk: 1}
 """The weight of each action."""
