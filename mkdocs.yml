@@ -60,6 +60,7 @@ nav:
           - guides/staging.md
           - guides/secrets.md
           - guides/volumes.md
+          - guides/undo.md
           - guides/images.md
           - guides/web-ui.md
           - guides/sign-in.md
