@@ -60,9 +60,9 @@ class Staged:
 
     def find_restore(self) -> StackRevision | None:
         """Return the revision with which this change returns a stack and its data to an earlier time, if it does."""
-        new = [after for before, after in self.changed(StackRevision) if after and before is None]
-        # A removed stack's history comes back first.
-        return next((revision for revision in reversed(new) if revision.restored_to), None)
+        new = (after for before, after in self.changed(StackRevision) if after and before is None)
+        # The others are a removed stack's history, which comes back with it.
+        return next((each for each in new if each.restored_to and each.started_at == self.tx.now), None)
 
     @property
     def view(self) -> View:

@@ -19,6 +19,7 @@ from pyswarm.objects import (
     StackVariables,
 )
 from pyswarm.plumbing.grouping import group_by
+from pyswarm.rules.backups.choice import find_last_removal
 from pyswarm.status.phrases import phrase
 
 
@@ -49,10 +50,11 @@ def describe_history(staged: Staged) -> Iterator[Draft]:
                 f"The history of `{stack}`: {count(len(revisions), 'revision')}, and any Compose files in it"
             )
             yield Draft("goes", mention_stack(stack, text))
-    for _, point in staged.changed(RestorePoint):
-        if point and point.is_removal and point.revision:
-            text = f"A restore point for seven days. To undo the removal, run `pyswarm stack restore {point.stack}`"
-            yield Draft("stays", mention_stack(point.stack, text))
+    for stack in sorted({point.stack for _, point in staged.changed(RestorePoint) if point}):
+        removal = find_last_removal(staged.view.stack(stack).restore_points, staged.view.revisions(stack))
+        if removal and removal.revision:
+            text = f"A restore point for seven days. To undo the removal, run `pyswarm stack restore {stack}`"
+            yield Draft("stays", mention_stack(stack, text))
     for before, source in staged.updated(GitSource):
         if source.paused and not before.paused:
             yield Draft(

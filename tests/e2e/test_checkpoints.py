@@ -49,7 +49,7 @@ def test_a_checkpoint_has_the_data_from_before_the_migration(own, tmp_path):
     assert set(earlier) <= set(shop.sql("SELECT id FROM orders").split())
     assert "Kept data: 1 checkpoint and 2 replaced volumes" in shop.succeed("status", "saved")
 
-    shop.succeed("stack", "rm", "--volumes", "--yes", "saved")
+    shop.succeed("stack", "rm", "--volumes", "saved")
+    shop.succeed("volume", "purge", "--force", "--stack", "saved")
     until(lambda: not list(volumes.glob("saved*")), "the node has deleted the data")
-    assert "saved" not in own.cli("volume", "trash")
     until(lambda: "saved" not in own.cli("image", "ls"), "the built image is gone", 90)

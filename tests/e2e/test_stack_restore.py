@@ -155,7 +155,12 @@ def lose_the_server(site: Site) -> None:
 
 
 def remove_the_stack(site: Site) -> None:
-    site.succeed("stack", "rm", "--volumes", "--yes", "shop")
+    site.succeed("stack", "rm", "--volumes", "shop")
+    site.succeed("stack", "restore", "shop")
+    assert site.state() == ("two", "abcd", "abcde")
+    site.succeed("backup", "--now")
+    site.succeed("stack", "rm", "--volumes", "shop")
+    site.succeed("volume", "purge", "--force", "--stack", "shop")
     until(lambda: not site.volumes(), "the volumes are gone")
     site.succeed("image", "rm", "--force", *set(site.cluster.cli("image", "ls", "-q").split()))
     assert "comes back from the backup destination" in site.succeed("stack", "restore", "shop", "--dry-run")

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 
 from manager import query
-from manager.core.effects import Draft, count, list_names, quote_name
+from manager.core.effects import Draft, list_names, quote_name
 from manager.core.staged import Staged, list_removed_previews, list_removed_services
 from manager.core.state import View
 from pyswarm.docker import human
@@ -39,20 +39,13 @@ def describe_kept_data(staged: Staged) -> Iterator[Draft]:
         return
     is_mounted, owners = mounted_names(removed), {service.spec.name for service in removed}
     going = {volume.id for volume in _list_of_previews(staged)}
-    earlier_states = 0
     for volume in sorted(staged.view.volumes(), key=display_name):
-        if volume.id in going or volume.is_scratch:
+        if volume.id in going or volume.is_scratch or is_kept(volume):
             continue
         is_of_stack = stack_of(volume) in staged.removed_stacks
         is_inherited = volume.owner is not None and volume.owner.service in owners
-        if is_of_stack and is_kept(volume):
-            earlier_states += 1
-        elif (
-            is_of_stack or is_inherited or is_mounted(volume.spec.labels.get(SLOT_OF_LABEL, volume.spec.name))
-        ):
+        if is_of_stack or is_inherited or is_mounted(volume.spec.labels.get(SLOT_OF_LABEL, volume.spec.name)):
             yield Draft("stays", _title(volume), volume)
-    if earlier_states:
-        yield Draft("stays", f"{count(earlier_states, 'volume')} with checkpoints or replaced data")
 
 
 def describe_discarded_data(staged: Staged) -> Iterator[Draft]:

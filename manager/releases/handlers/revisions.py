@@ -4,12 +4,14 @@ from collections.abc import Callable, Collection
 from dataclasses import dataclass, replace
 from functools import partial
 
+from manager import risks
 from manager.auth.permissions import Permissions
 from manager.auth.rbac import Access
 from manager.core.controller import Controller
 from manager.core.factory import ObjectFactory
 from manager.core.planner import Transaction
 from manager.core.sealed import inputs_of, unpack
+from manager.core.staged import Staged
 from manager.core.state import View
 from manager.core.writes import acceptances, dry_run, when_free, with_all_warnings
 from manager.images.inventory import Inventory
@@ -89,7 +91,8 @@ class RevisionService:
         access = self.permissions.access(tx.view, peer)
         access.authorize_stack(tx.view, DeployRequest(stack=request.stack))
         if request.code:
-            return restores.restore(tx, self.factory, replace(request.code, stack=request.stack), access)
+            response = restores.restore(tx, self.factory, replace(request.code, stack=request.stack), access)
+            return risks.add_to_response(Staged(tx, self.factory, request.stack), response)
         history = tx.view.revisions(request.stack)
         if request.replaces and (now := current(history)) and now.number != request.replaces:
             raise Conflict(

@@ -4,10 +4,12 @@ import re
 import shlex
 import time
 from dataclasses import replace
+from unittest.mock import AsyncMock
 
 import pytest
 
 from manager.images.plan import collect_request, needed_images
+from pyswarm.client import Client
 from pyswarm.objects import DefinitionFile, GitSettings, GitSource, StackVariables, Volume
 from pyswarm.rules.volumes.kept_data import without_kept
 from tests.unit.restore_points import list_restored, read_image, release, restore, run
@@ -112,10 +114,13 @@ def test_the_restore_point_expires(blog):
     assert not blog.objects(needed_images) and "has no backup" in run(blog, "stack restore blog", 1)
 
 
-def test_a_volume_that_is_gone_is_named(shop):
+def test_a_volume_that_is_gone_is_named(shop, monkeypatch):
     run(shop, "stack rm shop")
     shop._call(lambda tx: tx.delete(tx.view.by_name(Volume, "shop_data")))
     assert "the data that shop_data had at the removal is gone" in run(shop, "stack restore shop", 1)
+    with monkeypatch.context() as patch:  # as if it had gone after the plan
+        patch.setattr(Client, "check_risks", AsyncMock(return_value=()))
+        assert "volume-starts-empty" in run(shop, "stack restore shop", 1)
     run(shop, "stack restore shop --accept volume-starts-empty")
 
 
@@ -136,6 +141,9 @@ def test_removed_volumes_come_back_from_their_restore_points(shop, removals):
     assert "shop_data comes back as it was removed" in restore(shop, "stack restore shop")
     assert list_restored(shop) == ["shop_data", "shop_uploads"]
     assert homes == shop.objects(lambda view: {name: view.by_name(Volume, name).node_id for name in homes})
+
+    assert run(shop, "stack rm shop").count("To undo") == 1
+    run(shop, "stack restore shop")  # its history now has a restore too
 
 
 def test_only_the_stacks_own_volumes_are_removed(shop):
