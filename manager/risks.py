@@ -19,6 +19,7 @@ from manager.data.risks import (
     protection_risks,
     restore_risks,
     version_risks,
+    writer_risks,
 )
 from manager.domains import openings
 from manager.domains import risks as domain_risks
@@ -39,12 +40,12 @@ ROWS: Sequence[Callable[[Staged], Iterable[Reason]]] = (
     version_risks.find_unreadable_databases,
     arrival_risks.find_unreadable_arrivals,
     version_risks.find_changed_c_libraries,
-    data_risks.find_discarded_data,
+    data_risks.find_discarded_databases,
     data_risks.find_foreign_volumes,
     mount_risks.find_left_data,
     project_risks.find_left_databases,
     data_risks.find_hidden_data,
-    mount_risks.find_added_writers,
+    writer_risks.find_added_writers,
     openings.find_opened,
     openings.find_kept_guards,
     openings.find_database_ports,

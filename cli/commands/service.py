@@ -220,7 +220,7 @@ async def rollback(client: Client, name: str, **options: Any) -> None:
     stack_before = await assess_for_wait(client, before, options)
     changed = await client.rollback(before)
     click.echo(name)
-    async with reporting_service_change(client, before, changed, show_warning):
+    async with reporting_service_change(client, changed, show_warning):
         await converge_edit(client, changed, stack_before, options, rolling_back=True)
 
 

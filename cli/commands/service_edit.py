@@ -113,7 +113,7 @@ async def update(client: Client, name: str, **options: Any) -> None:
     if options["image"] and not rolling_back:
         _warn_unpinned(changed, options)
     _warn_of_unlikely_values(route for route in changed.spec.domains if route not in found.spec.domains)
-    async with reporting_service_change(client, found, changed, show_warning):
+    async with reporting_service_change(client, changed, show_warning):
         await converge_edit(client, changed, stack_before, options, rolling_back)
     if changed.spec.domains != found.spec.domains:
         await show_addresses(client, [changed.spec], wait=not options["detach"], write=warn)

@@ -51,6 +51,7 @@ _INHERENT_RISKS = (
     RiskCode.DATABASE_PORT_PUBLISHED,
     # These are about what an earlier migration has left in pyswarm. It is kept, and Docker's data takes its place.
     *LEFT_DATA,
+    RiskCode.DATABASE_LEFT_BEHIND,
     RiskCode.DATABASE_VERSION_MISMATCH,
     RiskCode.SORT_ORDER_CHANGES,
     RiskCode.VOLUME_STARTS_EMPTY,

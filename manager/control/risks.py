@@ -107,6 +107,7 @@ class RiskService:
             releases[-1].stack if releases else "",
             disks,
             request=releases[-1] if releases and isinstance(releases[-1], DeployRequest) else None,
+            is_rollback=any(write.rollback_stack for write in writes),
             removed_stacks=[removal.stack for removal in removals],
         )
         tx.risks = risks.find(staged)

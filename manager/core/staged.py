@@ -41,6 +41,8 @@ class Staged:
     """The deploy that the transaction stages, if a client has sent one. It says where the specs' values came from."""
     removed_stacks: Collection[str] = ()
     """The stacks that the transaction removes. Only a plan has them."""
+    is_rollback: bool = False
+    """Whether the transaction returns the `deployed` stack to an earlier revision."""
 
     def awaits_build(self, spec: ServiceSpec) -> bool:
         """Return whether an earlier build stands in for the spec's image, which is then judged once it is built."""
@@ -90,6 +92,10 @@ class Staged:
             before for before, after in self.changed(kind) if (obj := before or after) and obj.id == id
         )
         return next(changes, self.view.get(kind, id))
+
+
+def list_created_services(staged: Staged) -> list[Service]:
+    return [after for before, after in staged.changed(Service) if after and before is None]
 
 
 def list_removed_services(staged: Staged) -> list[Service]:

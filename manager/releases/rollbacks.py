@@ -49,14 +49,14 @@ from pyswarm.specs import ServiceSpec, domain_secrets, with_replicas
 from pyswarm.status.codes import Code
 from pyswarm.status.phrases import phrase
 from pyswarm.status.reasons import reason, with_update_reason
-from pyswarm.status.risks import LEFT_DATA, RiskCode, name_refusing, require_accepted, risk_name
+from pyswarm.status.risks import RiskCode, name_refusing, require_accepted
 
 _History = list[tuple[bool, Specs]]
 """For each of several revisions: whether it is an edit of single services, and the stack's services."""
 
-_ACCEPTED_BY_UNDO = frozenset(map(risk_name, (*LEFT_DATA, RiskCode.DATA_DISCARDED)))
-"""Whoever asks for a failed release to be undone gives up what that release wrote to its own mounts. It stays in their
-volumes, or in the trash."""
+_ACCEPTED_BY_UNDO = (RiskCode.DATABASE_LEFT_BEHIND,)
+"""A user who asks for a failed release to be undone gives up a database that this release has started. It stays in its
+volume, or becomes a restore point."""
 
 
 def rollback(
@@ -205,7 +205,7 @@ def _restore(
     services, kept_guards = _keep_guards(tx.view, content.services, plan.removed, before.running)
     kept += kept_guards
     content, notes = replace(content, services=services), [*notes, *(notice.text for notice in kept)]
-    response = apply_stored(tx, factory, stack, content, plan.removed)
+    response = apply_stored(tx, factory, stack, content, plan.removed, is_rollback=True)
     if plan.automatic:
         require_accepted(response.all_risks, _ACCEPTED_BY_UNDO)
     restored = replace(contents.snapshot(tx.view, stack), sources=content.sources, declared=content.declared)
@@ -450,7 +450,13 @@ def _with_current_login(view: View, spec: ServiceSpec) -> ServiceSpec:
 
 
 def apply_stored(
-    tx: Transaction, factory: ObjectFactory, stack: str, content: RevisionContent, surplus: Collection[str]
+    tx: Transaction,
+    factory: ObjectFactory,
+    stack: str,
+    content: RevisionContent,
+    surplus: Collection[str],
+    *,
+    is_rollback: bool = False,
 ) -> DeployResponse:
     """Deploy a revision's stored specs, and remove the `surplus` services."""
     removed: list[DeployAction] = []
@@ -468,4 +474,4 @@ def apply_stored(
     removed += remove_unused_networks(tx, stack, {each.name for each in content.networks})
     stack_settings.apply_previews(tx, stack, content.previews)
     response = replace(response, actions=(*response.actions, *removed))
-    return risks.add_to_response(Staged(tx, factory, stack), response)
+    return risks.add_to_response(Staged(tx, factory, stack, is_rollback=is_rollback), response)

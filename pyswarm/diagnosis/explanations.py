@@ -910,7 +910,7 @@ def volume(found: Volume, cluster: Snapshot) -> Answer:
     if found.verification.at and "verification" not in failed:
         sentences.append(f"A backup was last verified {cluster.ago(found.verification.at)}.")
     data = tuple(_failover(found, cluster))
-    left = (*_data_notices(found, cluster), *left_data.in_volumes([found]))
+    left = (*_data_notices(found, cluster), *left_data.in_volumes([found], with_unused=True))
     sentences += [
         *_freeze_cost(found, cluster),
         *data,

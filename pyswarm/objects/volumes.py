@@ -305,7 +305,7 @@ class VolumeUse(Message):
     """The part of the volume that was mounted, such as `/`."""
     since: float
     left: Reason | None = None
-    """Set while the service no longer has this data at the path."""
+    """Set while the service no longer has this data at the path. Its code is `data-unused` if no service misses it."""
     left_in_version: int = 0
     """The service's `spec_version` that `left` describes."""
     settled: bool = False

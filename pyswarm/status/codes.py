@@ -173,7 +173,6 @@ class Code(StrEnum):
     VOLUME_WENT_BACK = auto()
     DATA_LEFT_IN_VOLUME = auto()
     DATA_LEFT_ON_NODE = auto()
-    DATA_LEFT_IN_TRASH = auto()
     ROLLBACK_COMPLETED = auto()
     ROLLBACK_PAUSED = auto()
     TASK_FAILED = auto()

@@ -20,7 +20,7 @@ from pyswarm.status.wording import text_before_change
 class RiskCode(StrEnum):
     """The risks that are worded where they are found. Those in the sets below have a `Code`."""
 
-    DATA_DISCARDED = "data-discarded"
+    DATABASE_LEFT_BEHIND = "database-left-behind"
     DATA_UNUSED = "data-unused"
     FOREIGN_VOLUME_WRITTEN = "foreign-volume-written"
     DATABASE_VERSION_MISMATCH = "database-version-mismatch"
@@ -75,9 +75,7 @@ class RiskCode(StrEnum):
 
 ADDED_WRITERS = frozenset({Code.SECOND_WRITER, Code.NEW_SHARED_VOLUME, Code.SECOND_DATABASE_SERVER})
 OPENINGS = frozenset({Code.DOMAIN_OPENED, Code.GUARD_LOWERED, Code.GUARD_EDITED, Code.GUARD_BYPASSED})
-LEFT_DATA = frozenset(
-    {Code.DATA_LEFT_IN_VOLUME, Code.DATA_LEFT_ON_NODE, Code.DATA_LEFT_IN_TRASH, RiskCode.DATA_UNUSED}
-)
+LEFT_DATA = frozenset({Code.DATA_LEFT_IN_VOLUME, Code.DATA_LEFT_ON_NODE, RiskCode.DATA_UNUSED})
 
 
 class Verdict(Enum):
@@ -89,10 +87,9 @@ class Verdict(Enum):
 
 VERDICTS: Mapping[str, Verdict] = {
     # A service would run on empty or older data.
-    RiskCode.DATA_DISCARDED: Verdict.REFUSE,
+    RiskCode.DATABASE_LEFT_BEHIND: Verdict.REFUSE,
     Code.DATA_LEFT_IN_VOLUME: Verdict.REFUSE,
     Code.DATA_LEFT_ON_NODE: Verdict.REFUSE,
-    Code.DATA_LEFT_IN_TRASH: Verdict.REFUSE,
     RiskCode.VOLUME_DATA_HIDDEN: Verdict.REFUSE,
     RiskCode.REPLICA_PASSED_OVER: Verdict.REFUSE,
     RiskCode.LIVE_DATA_PASSED_OVER: Verdict.REFUSE,
@@ -127,7 +124,7 @@ VERDICTS: Mapping[str, Verdict] = {
     RiskCode.OTHER_FILES_READ: Verdict.REFUSE,
     RiskCode.VARIABLES_INHERITED: Verdict.REFUSE,
     RiskCode.PREVIEW_GETS_VALUES: Verdict.REFUSE,
-    # Sharing uploads is normal, and a removed service's data stays.
+    # Sharing uploads is normal, and data that no service misses stays where it is.
     Code.SECOND_WRITER: Verdict.WARN,
     Code.NEW_SHARED_VOLUME: Verdict.WARN,
     RiskCode.DATA_UNUSED: Verdict.WARN,

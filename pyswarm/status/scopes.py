@@ -37,7 +37,6 @@ OWN_ARGUMENTS: Mapping[str, str] = {
     Code.COMMAND_NOT_FOUND: "detail",
     Code.CONSTRAINT_INVALID: "constraint detail label",
     Code.CONSTRAINT_UNMET: "constraint label",
-    Code.DATA_LEFT_IN_TRASH: "path service",
     Code.DATA_LEFT_IN_VOLUME: "heir path service target target_label volume",
     Code.DATA_LEFT_ON_NODE: "path service source",
     Code.DATABASE_SHARED: "volume",
@@ -165,7 +164,7 @@ _OWN = """
     traefik-routes-unserved traffic-unencrypted domain-port-chosen domain-from-cluster-ca
 """
 _SHARED = """
-    foreign-volume-written data-discarded run-stopped-by-move other-data-restored member-not-restored
+    foreign-volume-written database-left-behind run-stopped-by-move other-data-restored member-not-restored
     group-split group-partly-protected failover-extended freeze-slow
 """
 _ONLY_FOR_THE_WHOLE_CLUSTER = """

@@ -86,10 +86,6 @@ def _other_data(problem: str) -> Template:
 
 
 _LEFT_ON_NODE = "service {service} no longer has its data at {path}: it stays in {source} on {node}"
-_LEFT_IN_TRASH = (
-    "service {service} no longer has its anonymous volume at {path}: any data goes to the trash of {node}"
-)
-_RESTORE_TRASH = "`pyswarm volume trash --restore ID` turns it into a volume"
 
 
 def _left_in_volume(fields: Fields) -> str:
@@ -110,7 +106,8 @@ def _left_in_volume(fields: Fields) -> str:
 def _before_leaving_volume(fields: Fields) -> str:
     text = _left_in_volume(fields) + ".\nTo avoid that, keep the "
     text += "mount" if fields["heir"] == fields["service"] else "service's name and its mount"
-    if ":" not in fields["volume"]:  # SERVICE:PATH is an anonymous volume, which no file can name
+    # SERVICE:PATH is an anonymous volume, which no file can name. A volume with writers has its name in the file.
+    if ":" not in fields["volume"] and not fields["writers"]:
         text += ". In a Compose file, a volume with a new key keeps its data with `name: {volume}`"
     if fields["conflict"] == "version":
         text += ".\n`pyswarm database upgrade` changes a database's version"
@@ -132,8 +129,6 @@ _BEFORE_CHANGE: Mapping[str, Template] = {
     Code.DATA_LEFT_IN_VOLUME: _before_leaving_volume,
     Code.DATA_LEFT_ON_NODE: _LEFT_ON_NODE + ".\nTo avoid that, keep the mount. "
     "Or stop the service, copy the files to their new place, and then accept the risk",
-    Code.DATA_LEFT_IN_TRASH: f"{_LEFT_IN_TRASH}.\nTo avoid that, keep the mount. "
-    f"Or accept the risk: after the change, {_RESTORE_TRASH}",
 }
 """For the risks that remain as notices. A notice's advice works only once the change is made."""
 
@@ -475,7 +470,6 @@ TEXT: dict[str, Template] = {
     ),
     Code.DATA_LEFT_IN_VOLUME: _data_left_in_volume,
     Code.DATA_LEFT_ON_NODE: f"{_LEFT_ON_NODE}. Copy it from there, or mount that path again",
-    Code.DATA_LEFT_IN_TRASH: f"{_LEFT_IN_TRASH}. {_RESTORE_TRASH}",
     Code.ROLLBACK_COMPLETED: "rollback completed",  # Docker
     Code.ROLLBACK_PAUSED: "rollback paused due to {cause}",  # Docker
     Code.UPDATE_STILL_PAUSED: "it runs now, but an earlier failure has paused its update",

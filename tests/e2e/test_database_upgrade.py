@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from manager.data.risks.mount_risks import FIRST_WRITES
+from manager.data.volumes.left_mounts import FIRST_WRITES
 from tests import git_server
 from tests.databases import images
 from tests.e2e.cluster import until

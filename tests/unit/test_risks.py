@@ -31,7 +31,7 @@ from pyswarm.objects import (
     Volume,
 )
 from pyswarm.plumbing.clock import SystemClock
-from pyswarm.specs import BackupSpec, DataBackupSpec, VolumeSpec, with_container
+from pyswarm.specs import BackupSpec, DataBackupSpec, Mount, VolumeSpec, with_container
 from pyswarm.status.risks import risk_id
 from pyswarm.transport.consent import Consent
 from pyswarm.transport.rpc import Peer
@@ -141,6 +141,7 @@ class Row(NamedTuple):
 
 OPENED = "makes a.test/admin public"
 ON_GLIBC = image("pgvector/pgvector:pg16")
+NEW_MOUNT = {"Type": "volume", "Source": "shop_new", "Target": "/db"}
 TO_OTHER = {"node": OTHER.id}
 DRAIN = (
     f"node update --availability drain {HOME.id}",
@@ -166,7 +167,7 @@ ROWS = {
         "stays in volume shop_data",
         "stack deploy -d",
         ("POST", "/api/compose/deploy", {"stack": "shop", "files": {"compose.yml": json.dumps(shop("new"))}}),
-        docker={"TaskTemplate": {"ContainerSpec": {"Image": service()["image"]}}},
+        docker={"TaskTemplate": {"ContainerSpec": {"Image": service()["image"], "Mounts": [NEW_MOUNT]}}},
         prepare=rename_volume,
         accept="data-left-in-volume",
     ),
@@ -509,7 +510,7 @@ async def test_a_risk_that_arises_after_the_check_is_asked_about_before_the_chan
         db = await client.get(Service, "shop_db")
         await client.expect([update_request(db, db.spec)])
         before = desired(world.manager)
-        await client.update(db, with_container(db.spec, mounts=()))
+        await client.update(db, with_container(db.spec, mounts=(Mount(source="new", target="/db"),)))
         (((risk,), when_asked),) = asked
         assert risk.argument("volume") == "shop_data"
         assert when_asked == before
@@ -518,9 +519,8 @@ async def test_a_risk_that_arises_after_the_check_is_asked_about_before_the_chan
 
 async def test_a_deploy_that_waits_for_pre_deploy_is_stopped_too(cluster):
     async with cluster() as world:
-        migrated = replace(
-            with_container(specs(world.manager)["shop_db"], mounts=()), pre_deploy=("migrate",)
-        )
+        renamed = with_container(specs(world.manager)["shop_db"], mounts=(Mount(source="new", target="/db"),))
+        migrated = replace(renamed, pre_deploy=("migrate",))
         with pytest.raises(Unconfirmed, match="stays in volume shop_data"):
             await world.client.deploy(api.DeployRequest(stack="shop", services=(migrated,)))
 
@@ -638,14 +638,14 @@ def test_a_password_that_no_data_needs_can_be_rotated(swarm, project, name, data
         ("/data", False, 1, 1),
     ],
 )
-def test_dropping_a_mount_is_refused_unless_it_is_known_to_hold_nothing(
+def test_replacing_a_volume_is_refused_unless_it_is_known_to_hold_nothing(
     swarm, project, path, has_content, age, code
 ):
     deploy_services(swarm, project, {"web": service(volumes=[f"data:{path}"])})
     report_content(swarm, "shop_web", path, has_content=has_content)
     (task,) = swarm.objects(lambda view: list(view.tasks()))
     swarm.note(task, status=replace(task.status, started_at=SystemClock().now() - age))
-    deploy_services(swarm, project, {"web": service()}, "-d", code=code)
+    deploy_services(swarm, project, {"web": service(volumes=[f"other:{path}"])}, "-d", code=code)
 
 
 def test_a_guard_is_bypassed_only_by_a_port_that_other_machines_reach(swarm, project):

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Iterator
 
-from manager.core.staged import Staged, list_drained, list_queued
+from manager.core.staged import Staged, list_created_services, list_drained, list_queued
 from manager.core.state import View
 from manager.data.volumes.users import users
 from manager.mounts.mount_contents import find_contents
@@ -11,7 +11,7 @@ from pyswarm.identity.stack_names import read_stack_label, stack_of
 from pyswarm.identity.workloads import SWARM, workload_of
 from pyswarm.objects import Reason, Service, Task, Volume
 from pyswarm.objects.anonymous_volumes import DISCARD_LABEL, clean_path, unwritten_paths
-from pyswarm.rules.data.mounts import is_worth_keeping, written_sources
+from pyswarm.rules.data.mounts import is_lasting_database, written_sources
 from pyswarm.rules.tasks.node_paths import bound_device
 from pyswarm.rules.tasks.states import is_job, live
 from pyswarm.rules.tasks.up_to_date import Matcher
@@ -22,9 +22,8 @@ from pyswarm.status.phrases import phrase
 from pyswarm.status.risks import RiskCode, new_risk
 
 
-def find_discarded_data(staged: Staged) -> Iterator[Reason]:
-    """Find the written anonymous volumes that end with their tasks, as those of a Swarm service do."""
-    view = staged.view
+def find_discarded_databases(staged: Staged) -> Iterator[Reason]:
+    """Find the databases in anonymous volumes that end with their tasks, as those of a Swarm service do."""
     for service, tasks in _list_ended_tasks(staged):
         if is_job(service) or workload_of(service.spec) is not SWARM:
             continue
@@ -34,20 +33,20 @@ def find_discarded_data(staged: Staged) -> Iterator[Reason]:
             if live(task) and task.status.started_at and DISCARD_LABEL not in task.spec.container.labels
             for path in unwritten_paths(task)
         }
-        contents = filter(is_worth_keeping, find_contents(view, service.spec) if anonymous else ())
+        contents = filter(is_lasting_database, find_contents(staged.view, service.spec) if anonymous else ())
         if paths := ", ".join(content.target for content in contents if content.target in anonymous):
             name, paths = mention(service), mention(service, paths)
-            advice = f"If it is only a cache, give its containers the label `{DISCARD_LABEL}=true`"
+            advice = f"If it is disposable, give its containers the label `{DISCARD_LABEL}=true`"
             if stack_of(service):  # Docker's client drops this key, but sends the label
                 advice += ", which `x-pyswarm: {keep_anonymous_volumes: false}` does in pyswarm's own deploys"
             text = phrase(
-                "service {} loses the data in its anonymous volume at {}, which goes to the trash "
-                "(`pyswarm volume trash`). Only a named volume outlasts a task of a Swarm service. {}",
+                "service {} would start without the database in its anonymous volume at {}, which becomes a restore "
+                "point (`pyswarm volume backups`). Only a named volume outlasts a task of a Swarm service. {}",
                 name,
                 paths,
                 advice,
             )
-            yield new_risk(RiskCode.DATA_DISCARDED, text, service=name, paths=paths)
+            yield new_risk(RiskCode.DATABASE_LEFT_BEHIND, text, service=name, paths=paths)
 
 
 def _list_ended_tasks(staged: Staged) -> Iterator[tuple[Service, Iterable[Task]]]:
@@ -56,7 +55,8 @@ def _list_ended_tasks(staged: Staged) -> Iterator[tuple[Service, Iterable[Task]]
     for before, after in staged.updated(Service):
         tasks = view.tasks_of_service(before.id)
         if after.pending_delete:
-            if staged.deployed and not before.pending_delete:  # whoever removes it by name expects the loss
+            # It starts empty only if the deploy has renamed it.
+            if staged.deployed and not before.pending_delete and list_created_services(staged):
                 yield before, tasks
         elif before.spec == after.spec or DISCARD_LABEL in after.spec.task.container.labels:
             continue

@@ -54,7 +54,7 @@ def describe_discarded_data(staged: Staged) -> Iterator[Draft]:
         tasks = list(filter(live, staged.view.tasks_of_service(service.id)))
         if tasks and not keeps_anonymous_volumes(service.spec):
             for path in anonymous_paths(service.spec, tasks):
-                text = f"The anonymous volume of `{service.spec.name}` at `{path}`, whose data goes to its node's trash"
+                text = f"The anonymous volume of `{service.spec.name}` at `{path}`, whose data becomes a restore point"
                 yield Draft("goes", about(text, service))
 
 

@@ -6,12 +6,13 @@ from collections.abc import Iterator
 
 from manager.core.staged import Staged
 from manager.core.state import View
+from manager.data.risks.mount_risks import new_database_risk
 from manager.mounts.mount_contents import find_contents
 from pyswarm.identity.workloads import is_project_service
 from pyswarm.objects import MountContent, Reason, Service
 from pyswarm.objects.anonymous_volumes import ANONYMOUS, SLOT
 from pyswarm.rules.data.contents import place_of
-from pyswarm.rules.data.mounts import written_sources
+from pyswarm.rules.data.mounts import is_lasting_database, written_sources
 from pyswarm.rules.tasks.node_paths import pinned_node
 from pyswarm.rules.volumes.left_data import MountTable
 from pyswarm.rules.volumes.volume_writers import lasting_specs
@@ -29,8 +30,8 @@ def find_left_databases(staged: Staged) -> Iterator[Reason]:
         if not (is_project_service(old) and is_project_service(new)) or staged.is_being_replaced(after):
             continue
         for content in find_contents(view, old):
-            if content.database and content.source and _is_left(view, content, old, new):
-                yield _describe(view, content, old)
+            if is_lasting_database(content) and content.source and _is_left(view, content, old, new):
+                yield new_database_risk(_describe(view, content, old), old.name, content.target)
 
 
 def _is_left(view: View, content: MountContent, old: ServiceSpec, new: ServiceSpec) -> bool:

@@ -12,6 +12,7 @@ from functools import cache
 
 from manager.core.state import Changed, Key, Plan, View
 from manager.data.volumes import copies as volume_copies
+from manager.data.volumes.left_mounts import LeftMount, find_successor, is_missed
 from manager.mounts import replica_volumes
 from manager.mounts.mount_contents import find_contents
 from manager.mounts.mounted_volumes import is_on_a_node
@@ -31,6 +32,7 @@ from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.specs import DUMP_VOLUME_PATH, Mount
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
+from pyswarm.status.risks import RiskCode
 
 _NextTask = Callable[[str, str, int, str], tuple[Task, MountTable]]
 """Returns the task that a stack's service would get in a slot and on a node, and its mounts."""
@@ -79,8 +81,8 @@ class LeftData:
 class Review:
     changed: list[Volume] = field(default_factory=list[Volume])
     """The volumes whose `uses` have changed."""
-    left: list[Reason] = field(default_factory=list[Reason])
-    """A notice for each path whose data is newly left behind."""
+    left: list[tuple[LeftMount, Reason]] = field(default_factory=list[tuple[LeftMount, Reason]])
+    """Each path whose data is newly left behind, with its notice."""
     named: list[tuple[Volume, Volume]] = field(default_factory=list[tuple[Volume, Volume]])
     """Each anonymous volume that has got a name, and the named volume with the copy started."""
 
@@ -109,16 +111,40 @@ def review(view: View, stacks: Collection[str], now: float) -> Review:
                 continue
             if (judged := _judge(view, volume, use, staying[use.stack], next_task)) is None:
                 continue
-            if judged.left and not use.left:
-                if target := _named_successor(view, volume, use, now):
-                    outcome.named.append((volume, target))
-                    judged = use
-                else:
-                    outcome.left.append(judged.left)
+            if judged.left and not use.left and (target := _named_successor(view, volume, use, now)):
+                outcome.named.append((volume, target))
+                judged = use
+            elif notice := judged.left:
+                left = _describe_mount(view, volume, use, staying[use.stack])
+                if not use.left:
+                    outcome.left.append((left, notice))
+                if _was_unused(use, notice) or not is_missed(view, left, now):
+                    judged = replace(judged, left=replace(notice, code=RiskCode.DATA_UNUSED.value))
             uses.append(judged)
         if tuple(uses) != volume.uses:
             outcome.changed.append(replace(volume, uses=tuple(uses)))
     return outcome
+
+
+def _describe_mount(view: View, volume: Volume, use: VolumeUse, services: Mapping[str, Service]) -> LeftMount:
+    newest_first = sorted(services.values(), key=lambda service: -service.meta.created_at)
+    newer = [service for service in newest_first if service.meta.created_at > use.since]
+    successor = services.get(use.service) or find_successor(use.path, newer)
+    if successor is None and volume.owner:  # a new service's image may declare a volume at the path too
+        successor = _renamed(view, use, newer)
+    database = database_in(volume, use.subpath)
+    content = MountContent(
+        target=use.path, source=volume.spec.name, subpath=use.subpath, has_content=True, database=database
+    )
+    return LeftMount(use.service, content, successor)
+
+
+def _was_unused(use: VolumeUse, notice: Reason) -> bool:
+    """Return whether the same service has not missed the data before. The tasks that showed it may have ended."""
+    earlier = use.left
+    if earlier is None or earlier.code != RiskCode.DATA_UNUSED:
+        return False
+    return earlier.argument("heir") == notice.argument("heir")
 
 
 def _stays(service: Service) -> bool:
@@ -173,7 +199,8 @@ def _judge(
         return replace(use, left=None)  # it has moved the mount for a version that awaits `database upgrade`
     successor = service or _renamed(view, use, services.values())
     if not services or (use.stack_removed and successor is None):  # `stack rm` has listed the volume
-        return replace(use, left=None, stack_removed=True)
+        has_run_without = use.left is not None and bool(use.left.argument("heir"))
+        return replace(use, left=None, stack_removed=True, settled=has_run_without)
     version = service.spec_version if service else 0
     if in_use and use.left and version != use.left_in_version:  # it cannot be removed to end the notice
         return replace(use, left=None, settled=True)

@@ -12,6 +12,7 @@ from pyswarm.objects import Notice, Volume
 from pyswarm.rules.domains.descriptions import utc
 from pyswarm.rules.volumes import group_messages, left_data
 from pyswarm.rules.volumes.volume_owners import display_name
+from pyswarm.status.codes import Code
 
 
 def data_alarms(view: View, cluster: Snapshot) -> Iterator[Alarm]:
@@ -92,7 +93,7 @@ def _held_back_failovers(cluster: Snapshot) -> Iterator[Alarm]:
 def _left_data(cluster: Snapshot) -> Iterator[Alarm]:
     for volume in cluster.volumes:
         for use in volume.uses:
-            if use.left is not None:
+            if use.left is not None and use.left.code == Code.DATA_LEFT_IN_VOLUME:
                 title = f"The data of {use.service} at {use.path} was left in volume {display_name(volume)}"
                 notice = Notice(
                     topic="service", level="warning", stack=use.stack, title=title, body=use.left.text

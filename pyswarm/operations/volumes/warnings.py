@@ -1,12 +1,13 @@
 """Finds the warnings about volumes that a client shows after a rollout."""
 
 from collections.abc import AsyncGenerator, Callable, Sequence
-from contextlib import asynccontextmanager, suppress
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
 
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import Reason, Service
 from pyswarm.rules.volumes import left_data
 from pyswarm.rules.volumes.data_loss import anonymous_paths, anonymous_volume_warning
+from pyswarm.status.risks import LEFT_DATA, RiskCode
 lazy from pyswarm.client import Client
 
 
@@ -38,26 +39,26 @@ async def reporting_left_data(
 ) -> AsyncGenerator[None]:
     """After the block, however it ends, report the data that a stack or service has left behind.
 
-    The volumes' records overrule the `planned` notices, because a rollback may have undone the change."""
+    The volumes' records overrule the `planned` notices, because a rollback may have undone the change. Data that no
+    service misses is reported only by the change that has left it."""
     notices = planned
     try:
         yield
     finally:
         with suppress(PyswarmError):
-            recorded = left_data.in_volumes(await client.volumes(), stack=stack, service=service)
-            notices = [*(notice for notice in planned if not notice.argument("volume")), *recorded]
+            volumes, named = await client.volumes(), {notice.argument("volume") for notice in planned}
+            notices = [notice for notice in planned if not notice.argument("volume")]
+            for notice in left_data.in_volumes(volumes, stack=stack, service=service, with_unused=True):
+                if notice.code != RiskCode.DATA_UNUSED or notice.argument("volume") in named:
+                    notices.append(notice)
         for notice in notices:
             report(notice.text)
 
 
-@asynccontextmanager
-async def reporting_service_change(
-    client: Client, before: Service, after: Service, report: Callable[[str], object]
-) -> AsyncGenerator[None]:
-    """Like `reporting_left_data`, for a change to one service."""
-    planned: list[Reason] = []
-    if before.spec.task.container.mounts != after.spec.task.container.mounts:
-        tasks = await client.tasks([("service", before.id)])
-        planned = left_data.outside_volumes(before.spec, [after.spec], tasks, await client.nodes())
-    async with reporting_left_data(client, report, planned, service=after.spec.name):
-        yield
+def reporting_service_change(
+    client: Client, service: Service, report: Callable[[str], object]
+) -> AbstractAsyncContextManager[None]:
+    """Like `reporting_left_data`, for the client's last write, which has changed one service."""
+    risks = client.consent.last_risks if client.consent else ()
+    planned = [risk for risk in risks if risk.code in LEFT_DATA]
+    return reporting_left_data(client, report, planned, service=service.spec.name)

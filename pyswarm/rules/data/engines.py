@@ -130,6 +130,8 @@ DATABASE_SUFFIXES = (
     *(".duckdb", ".bolt", ".ldb", ".sst", ".rdb", ".aof", ".ibd", ".mdb", ".mdf", ".couch"),
 )
 """The endings of single files that are a database, or part of one."""
+CACHE_ENGINES = (REDIS.name, VALKEY.name)
+"""These write their files even where they are only a cache, and are made to start without them."""
 BY_NAME = {engine.name: engine for engine in ENGINES}
 BY_PORT = {engine.port: engine for engine in ENGINES if engine.port}
 SERVER_FILES = frozenset(name for engine in ENGINES for name in engine.files)

@@ -8,6 +8,7 @@ from enum import Enum, auto
 from pyswarm.objects import MountContent, Service, Task
 from pyswarm.objects.anonymous_volumes import clean_path, is_within, uncovered_paths
 from pyswarm.rules.data.contents import contents_of_service, place_of, server_contents
+from pyswarm.rules.data.engines import CACHE_ENGINES
 from pyswarm.specs import Mount, ServiceSpec
 
 
@@ -31,6 +32,8 @@ _PATHS = {
 """What a node has at and below these paths. The first match counts, and all other paths are data."""
 _SCRATCH_TARGETS = ("/tmp", "/var/tmp", "/run", "/var/run", "/var/cache", "/var/log", "/var/lib/docker")
 """Where a container keeps the files that it can do without after a restart."""
+_SCRATCH_NAMES = frozenset({"cache", ".cache", "log", "logs", "tmp", "node_modules", ".next", ".venv"})
+"""The directories in which apps keep such files."""
 
 
 def _classify(source: str) -> _Path:
@@ -50,10 +53,21 @@ def is_system_path(source: str) -> bool:
     return _classify(source) is not _Path.DATA
 
 
+def is_scratch_path(target: str) -> bool:
+    """Return whether a normalized path in a container is one for caches, logs or temporary files."""
+    is_below_scratch = any(is_within(target, top) for top in _SCRATCH_TARGETS)
+    return is_below_scratch or not _SCRATCH_NAMES.isdisjoint(target.split("/"))
+
+
 def is_worth_keeping(content: MountContent) -> bool:
-    """Return whether a user would miss what an anonymous volume holds. Images also declare their caches as volumes."""
-    is_scratch = any(is_within(content.target, top) for top in _SCRATCH_TARGETS)
-    return content.has_content and (not is_scratch or bool(server_contents([content])))
+    """Return whether a user would miss what a mount holds. Images also declare their caches as volumes."""
+    return content.has_content and (not is_scratch_path(content.target) or bool(server_contents([content])))
+
+
+def is_lasting_database(content: MountContent) -> bool:
+    """Return whether the mount holds a database without which its service runs on wrong data."""
+    database = content.database
+    return database is not None and database.engine not in CACHE_ENGINES and is_worth_keeping(content)
 
 
 def file_binds(mounts: Iterable[Mount]) -> list[Mount]:

@@ -75,7 +75,7 @@ def anonymous_volume_warning(spec: ServiceSpec, tasks: Iterable[Task]) -> Reason
         return lasting_note(NoteCode.ANONYMOUS_VOLUME_KEPT, text, service=spec.name, paths=paths)
     text = (
         f"service {spec.name}: every new task starts with an empty anonymous volume at {paths}, and the previous "
-        "task's data goes to the trash (`pyswarm volume trash`). Mount a named volume there to keep it"
+        "task's data becomes a restore point (`pyswarm volume backups`). Mount a named volume there to keep it"
     )
     return lasting_note(NoteCode.ANONYMOUS_VOLUME_EMPTIED, text, service=spec.name, paths=paths)
 
@@ -250,8 +250,8 @@ def describe_left_paths(
             paths := anonymous_paths(service.spec, service_tasks)
         ):
             text = (
-                f"{name} leaves its anonymous volume at {', '.join(paths)} in the trash of {host} "
-                "(`pyswarm volume trash`)"
+                f"{name} leaves its anonymous volume at {', '.join(paths)} on {host}, as a restore point "
+                "(`pyswarm volume backups`)"
             )
             yield Effect(kind="goes", text=text)
         if pinned := list_pinning_paths(service, node, volumes):

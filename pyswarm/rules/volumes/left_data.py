@@ -1,23 +1,17 @@
 """Describes the data that services have left behind: on a lost node, or after a change to their mounts."""
 
-import posixpath
 import time
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
-from pyswarm.identity.workloads import SWARM, workload_of
-from pyswarm.objects import Node, Reason, Task, Volume
+from pyswarm.objects import Node, Reason, Volume
 from pyswarm.objects.anonymous_volumes import (
-    DISCARD_LABEL,
     LEFT_ON_LABEL,
     clean_path,
-    is_anonymous,
-    unwritten_paths,
 )
-from pyswarm.rules.data.mounts import file_binds
 from pyswarm.rules.tasks.states import may_be_cut_off
 from pyswarm.rules.volumes.volume_titles import mention_name
-from pyswarm.specs import Mount, ServiceSpec
+from pyswarm.specs import Mount
 from pyswarm.status.codes import Code
 from pyswarm.status.phrases import join
 from pyswarm.status.reasons import reason
@@ -85,13 +79,18 @@ def notices(volume: Volume, nodes: Mapping[str, Node], partners: Iterable[Volume
     ]
 
 
-def in_volumes(volumes: Iterable[Volume], *, stack: str = "", service: str = "") -> list[Reason]:
-    """Return the notices about the data that a stack, or a service or its predecessor, has left in these volumes."""
+def in_volumes(
+    volumes: Iterable[Volume], *, stack: str = "", service: str = "", with_unused: bool = False
+) -> list[Reason]:
+    """Return the notices about the data that a stack, or a service or its predecessor, has left in these volumes.
+
+    Data that no service misses counts only `with_unused`."""
     return [
         use.left
         for volume in volumes
         for use in volume.uses
         if use.left and stack in ("", use.stack) and service in ("", use.service, use.left.argument("heir"))
+        if with_unused or use.left.code == Code.DATA_LEFT_IN_VOLUME
     ]
 
 
@@ -106,49 +105,3 @@ class MountTable:
         while path and path not in self._by_target:
             path = path.rpartition("/")[0]
         return self._by_target.get(path)
-
-
-def outside_volumes(
-    before: ServiceSpec, successors: Sequence[ServiceSpec], tasks: Iterable[Task], nodes: Iterable[Node]
-) -> list[Reason]:
-    """Return notices for a service's data that the cluster has no record of, and that none of the `successors` mounts.
-
-    That is the data in the nodes' directories, and in the anonymous volumes of a Swarm service."""
-    hosts = {node.id: node.description.hostname for node in nodes}
-    lost = (
-        notice
-        for task in tasks
-        if task.status.started_at and task.spec.container.mounts == before.task.container.mounts
-        for notice in _left_by(task, hosts.get(task.node_id, task.node_id), successors)
-    )
-    return list(dict.fromkeys(lost))
-
-
-def _left_by(task: Task, host: str, successors: Sequence[ServiceSpec]) -> Iterator[Reason]:
-    container, about = task.spec.container, {"service": task.service_name, "node": host}
-    tables = [MountTable(spec.task.container.mounts) for spec in successors]
-
-    def new_mounts(path: str) -> list[Mount]:
-        return [mount for table in tables if (mount := table.at(path))]
-
-    for old in file_binds(container.mounts):
-        path, source = clean_path(old.target), clean_path(old.source)
-        if not old.read_only and not any(_shows(new, path, source) for new in new_mounts(path)):
-            yield reason(Code.DATA_LEFT_ON_NODE, path=path, source=source, **about)
-    if workload_of(task) is SWARM and DISCARD_LABEL not in container.labels:
-        stays = any(spec.name == task.service_name for spec in successors)
-        for path in unwritten_paths(task):
-            exact = [mount for mount in new_mounts(path) if clean_path(mount.target) == path]
-            if not (
-                stays
-                and (is_anonymous(exact[0]) if exact else path in map(clean_path, task.status.image_volumes))
-            ):
-                yield reason(Code.DATA_LEFT_IN_TRASH, path=path, **about)
-
-
-def _shows(mount: Mount, path: str, source: str) -> bool:
-    """Return whether the mount has the node's `source` at `path`, or is the volume that `--bind` made of it."""
-    below = posixpath.relpath(path, clean_path(mount.target))
-    if mount.project_path:
-        return source.endswith(clean_path(f"{mount.project_path.removeprefix('~')}/{below}").rstrip("/"))
-    return mount.type == "bind" and clean_path(f"{mount.source}/{below}") == source

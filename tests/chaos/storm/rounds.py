@@ -146,7 +146,7 @@ class Storm:
         self._swarm.wait_running("storm_scratch", 1, TIMEOUT)
         self._swarm.cli("exec", "storm_scratch.1", "sh", "-c", f"echo {text} > /scratch/file")
         before = self._trashed_scratch()
-        self._deploy("--accept", "data-discarded")
+        self._deploy()
         (id,) = until(
             lambda: self._trashed_scratch() - before, "the anonymous volume is in the trash", TIMEOUT
         )

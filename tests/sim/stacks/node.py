@@ -214,7 +214,8 @@ class Node(StackAgent):
             changes["contents"] = (replace(place, has_content=True, database=database),)
         is_stateful = _role(local.task) and version_of(local.task.spec.container.image).startswith("stateful")
         if is_stateful and changes.get("state") == TaskState.RUNNING:
-            changes |= {"image_volumes": (DATA,), "contents": (MountContent(target=DATA, has_content=True),)}
+            content = MountContent(target=DATA, has_content=True, database=DatabaseFiles(engine="sqlite"))
+            changes |= {"image_volumes": (DATA,), "contents": (content,)}
         super()._update_status(local, **changes)
 
     async def _prepare(self, local: LocalTask, image: str) -> None:

@@ -19,9 +19,7 @@ from pyswarm.objects import GitSource, Service, StackRevision, Task, Volume
 from pyswarm.status.risks import RISK_NAMES, name_refusing
 from tests.sim.invariants import Violated
 
-ACCEPTED_BY_UNDO = frozenset(
-    {"data-discarded", "data-left-in-trash", "data-left-in-volume", "data-left-on-node"}
-)
+ACCEPTED_BY_UNDO = frozenset({"database-left-behind"})
 """An automatic rollback gives up what the failed release wrote to its own mounts, and nothing else."""
 LEADERS_WRITERS = ("an automatic rollback", "the step after pre_deploy")
 """A command may hasten their writes, which are not its own."""
@@ -87,7 +85,9 @@ class Judge:
             return  # only the record changes, and the data's invariants judge whether it now names the right node
         writer, accepted, revision = _identify(staged, command)
         is_release = revision is not None and revision.applied_at and revision.trigger != "service"
-        risks = manager_risks.find(Staged(tx, self.factory, revision.stack if is_release else ""))
+        is_rollback = revision is not None and revision.trigger == "rollback"
+        stack = revision.stack if is_release else ""
+        risks = manager_risks.find(Staged(tx, self.factory, stack, is_rollback=is_rollback))
         names = set(name_refusing(risks))
         if refused := sorted(names - accepted):
             yield f"{writer} goes ahead despite {refused}: {[risk.text for risk in risks]}"

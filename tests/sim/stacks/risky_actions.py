@@ -61,7 +61,7 @@ def guard_host_during_migration(team: Team, rng: Random):
 
 
 def publish_image_with_data(team: Team, rng: Random):
-    """`api` gets a version that writes to an anonymous volume, which the next version would discard."""
+    """`api` gets a version that has a database in an anonymous volume, which the next version would discard."""
     if not {"auto_update", "Swarm's rules"} <= team.project.features:
         return False
     for kind in ("stateful", "good"):

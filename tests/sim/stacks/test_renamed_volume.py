@@ -76,7 +76,7 @@ def test_the_commands_of_the_refusal_copy_the_data_before_the_deploy(terminal: T
 def test_the_notice_brings_the_data_back_over_a_new_database(
     terminal: Terminal, rows: set, flags: str
 ) -> None:
-    run(terminal, f"deploy --accept data-left-in-volume {flags}")
+    run(terminal, f"deploy --accept database-left-behind {flags}")
     terminal.wait(90.0)
     assert not rows & served(terminal)
     notice = run(terminal, "status app")

@@ -21,10 +21,9 @@ def test_every_report_names_the_volume_of_a_renamed_directory(swarm, project):
     output = deploy(swarm, project, "./pg:/db", *accept)
     assert output.count(remedy) == 1 and remedy in output.splitlines()[-1]
     assert remedy in " ".join(swarm("why", "shop_db").stdout.split())
-    assert "stays in volume shop_bind-pg" in swarm("stack", "rollback", "shop", *accept).stderr
+    assert "stays in volume shop_bind-pg" in swarm("stack", "rollback", "shop").stderr
     assert (
-        "stays in volume shop_bind-data"
-        in swarm("service", "update", "--mount-rm", "/db", *accept, "shop_db").stderr
+        "stays in volume shop_bind-data" in swarm("service", "update", "--mount-rm", "/db", "shop_db").stderr
     )
 
 

@@ -134,8 +134,8 @@ def test_a_failed_first_deploy_leaves_its_closing_notes_to_the_next(swarm, site)
 def test_warnings_about_the_deploy_itself_are_repeated(swarm, project):
     for version in (1, 2):
         write(project, {"web": service(version, environment=["A=${NOT_SET}"], volumes=["/data"])})
-        output = swarm("stack", "deploy", "--accept", "data-discarded", "-c", "compose.yml", "shop").stderr
-        assert output.count('"NOT_SET" is not set') == output.count("goes to the trash") == 1
+        output = swarm("stack", "deploy", "-c", "compose.yml", "shop").stderr
+        assert output.count('"NOT_SET" is not set') == output.count("becomes a restore point") == 1
         report_content(swarm, "shop_web", "/data")
 
 

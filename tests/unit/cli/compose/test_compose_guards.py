@@ -34,18 +34,18 @@ def mounting(*mounts):
 
 
 @pytest.mark.parametrize(
-    ("old", "refused", "risk", "allowed"),
+    ("old", "refused", "allowed"),
     [
-        (f"one:{DATA}", [f"two:{DATA}", "one:/old"], "data-left-in-volume", ["one:/var/lib/postgresql"]),
-        (f"./pg/data:{DATA}", [f"./pg:{DATA}"], "data-left-on-node", ["./pg:/var/lib/postgresql"]),
-        (DATA, [f"one:{DATA}"], "data-left-in-volume", [DATA]),
+        (f"one:{DATA}", [f"two:{DATA}", "one:/old"], ["one:/var/lib/postgresql"]),
+        (f"./pg/data:{DATA}", [f"./pg:{DATA}"], ["./pg:/var/lib/postgresql"]),
+        (DATA, [f"one:{DATA}"], [DATA]),
     ],
 )
-def test_a_database_keeps_its_data(shop, old, refused, risk, allowed):
+def test_a_database_keeps_its_data(shop, old, refused, allowed):
     up(shop, db=mounting(old))
     report_files(shop)
     before = tasks(shop, "own_db").keys()
-    assert f"{risk}: service own_db no longer has its data at {DATA}" in up(
+    assert f"database-left-behind: service own_db no longer has its data at {DATA}" in up(
         shop, db=mounting(*refused), code=1
     )
     assert tasks(shop, "own_db").keys() == before

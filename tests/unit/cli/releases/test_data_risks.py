@@ -20,7 +20,7 @@ from tests.unit.timing import eventually
 from tests.unit.web_client import web_client_over
 
 DECLINED = 130
-DISCARDS = "service shop_db loses the data in its anonymous volume at /data"
+DISCARDS = "service shop_db would start without the database in its anonymous volume at /data"
 UNREADABLE = "cannot open the files of PostgreSQL 16"
 FOREIGN = "would write to volume shop_data, which has the data of stack shop"
 SWARM_FORM = "stack deploy -c compose.yml shop"
@@ -49,11 +49,11 @@ def check_asks(swarm, command: str, warning: str) -> None:
     assert specs(swarm) != before
 
 
-def deploy_swarm_form(swarm, project, *, has_content=True, **more):
+def deploy_swarm_form(swarm, project, *, database=POSTGRES_16, **more):
     for version in (1, 2):
         write_shop(project, db=service(version, **more), web=service())
         run(swarm, SWARM_FORM + " --detach=false")
-    report_content(swarm, "shop_db", "/data", has_content=has_content, image_volumes=("/data",))
+    report_content(swarm, "shop_db", "/data", database, image_volumes=("/data",))
     write_shop(project, db=service(3, **more), web=service())
 
 
@@ -70,23 +70,24 @@ def deploy_swarm_form(swarm, project, *, has_content=True, **more):
         "service scale -d shop_db=0",
     ],
 )
-def test_discarding_written_data_asks(swarm, project, command):
+def test_discarding_a_database_asks(swarm, project, command):
     deploy_swarm_form(swarm, project)
     check_asks(swarm, command, DISCARDS)
 
 
-def test_a_prune_and_a_drain_discard_data_too(swarm, project):
+def test_a_rename_and_a_drain_discard_data_too(swarm, project):
     deploy_swarm_form(swarm, project)
     task = swarm.objects(lambda view: next(t for t in view.tasks() if running(t) and t.status.contents))
     assert DISCARDS in run(swarm, f"node update --availability drain {task.node_id}", DECLINED)
-    write_shop(project, web=service())
+    write_shop(project, web=service(), renamed=service())
     check_asks(swarm, SWARM_FORM + " --prune", DISCARDS)
 
 
 @pytest.mark.parametrize(
     ("settings", "command"),
     [
-        ({"has_content": False}, "stack restart -d shop"),
+        ({"database": None}, "stack restart -d shop"),
+        ({"database": DatabaseFiles(engine="redis")}, "stack restart -d shop"),
         ({"x-pyswarm": {"keep_anonymous_volumes": False}}, "stack restart -d shop"),
         ({"volumes": ["data:/data"]}, "stack restart -d shop"),
         ({}, "stack restart -d shop web"),
@@ -97,20 +98,19 @@ def test_a_prune_and_a_drain_discard_data_too(swarm, project):
 )
 def test_nothing_is_asked_if_no_data_is_lost_unexpectedly(swarm, project, settings, command):
     deploy_swarm_form(swarm, project, **settings)
-    assert "loses the data" not in run(swarm, command)
+    assert "without the database" not in run(swarm, command)
 
 
 @pytest.mark.parametrize(
     ("target", "database", "asks"),
     [
-        ("/tmp", None, False),
-        ("/var/cache/nginx", None, False),
+        ("/var/cache/app", DatabaseFiles(engine="sqlite"), False),
         ("/tmp/pg", POSTGRES_16, True),
-        ("/tmpfiles", None, True),
+        ("/tmpfiles", DatabaseFiles(engine="sqlite"), True),
     ],
 )
 def test_scratch_files_are_no_data(swarm, project, target, database, asks):
-    deploy_swarm_form(swarm, project, has_content=False)
+    deploy_swarm_form(swarm, project, database=None)
     report_content(swarm, "shop_db", target, database, image_volumes=(target,))
     output = run(swarm, "stack restart -d shop", DECLINED if asks else 0)
     assert ("keep_anonymous_volumes: false" in output) == asks
@@ -121,7 +121,7 @@ def test_a_script_is_refused_until_it_accepts(swarm, project, terminal):
     terminal.isatty = lambda: False
     assert run(swarm, "stack restart -d shop", 1).count(DISCARDS) == 1
     assert specs(swarm)["shop_web"].task.force_update == 0
-    assert run(swarm, "stack restart -d shop --accept data-discarded").count(DISCARDS) == 1
+    assert run(swarm, "stack restart -d shop --accept database-left-behind").count(DISCARDS) == 1
     assert specs(swarm)["shop_db"].task.force_update == 1
 
 

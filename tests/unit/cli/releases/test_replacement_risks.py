@@ -8,7 +8,7 @@ import pytest
 
 from pyswarm.client import Client
 from pyswarm.errors import Unconfirmed
-from pyswarm.objects import Service, Volume
+from pyswarm.objects import DatabaseFiles, Service, Volume
 from pyswarm.operations.volumes.replacing import ReplacementPlan, replace_data
 from pyswarm.specs import PortConfig, with_container
 from pyswarm.transport.consent import Consent
@@ -33,7 +33,7 @@ def shop(swarm, project, monkeypatch):
 
 
 def write_anonymous_data(shop):
-    report_content(shop, "shop_web", "/uploads", image_volumes=("/uploads",))
+    report_content(shop, "shop_web", "/uploads", DatabaseFiles(engine="sqlite"), image_volumes=("/uploads",))
 
 
 def replacement(shop, change_spec, *accepted):
@@ -77,10 +77,10 @@ def test_the_new_spec_is_not_judged_by_the_old_data(shop, version, target):
 
 def test_a_paused_service_does_not_lose_its_anonymous_volume(shop):
     write_anonymous_data(shop)
-    with pytest.raises(Unconfirmed, match="data-discarded: service shop_web"):
+    with pytest.raises(Unconfirmed, match="database-left-behind: service shop_web"):
         replacement(shop, to_version(17))
     assert_untouched(shop)
-    replacement(shop, to_version(17), "data-discarded")
+    replacement(shop, to_version(17), "database-left-behind")
     assert specs(shop)["shop_db"].task.container.image == image("postgres:17")
 
 
@@ -101,5 +101,5 @@ def test_a_copy_into_a_volume_does_not_discard_its_services_anonymous_volume(sho
     home = shop.objects(lambda view: view.by_name(Volume, "shop_files").node_id)
     shop("volume", "update", "--node", home, "other")
     command = ("volume", "copy", "-d", "other", "shop_files")
-    assert "data-discarded: service shop_web" in shop(*command, code=1).stderr
-    shop(*command, "--accept", "data-discarded")
+    assert "database-left-behind: service shop_web" in shop(*command, code=1).stderr
+    shop(*command, "--accept", "database-left-behind")

@@ -76,7 +76,7 @@ class Shop(Stage):
 
     @property
     def notices(self):
-        return left_data.in_volumes(self.view.volumes())
+        return left_data.in_volumes(self.view.volumes(), with_unused=True)
 
     @property
     def mounted(self):
@@ -165,17 +165,26 @@ def test_a_removed_stack_is_compared_with_its_next_deploy():
     assert shop.deploy(service(NEW))
 
 
-@pytest.mark.parametrize(
-    ("mount", "code"),
-    [
-        (ANONYMOUS, Code.DATA_LEFT_IN_TRASH),
-        (Mount(type="bind", source="/srv/db", target="/db"), Code.DATA_LEFT_ON_NODE),
-    ],
-)
-def test_data_outside_the_clusters_volumes_is_named_too(mount, code):
+def test_data_in_a_nodes_directory_is_named_too():
+    mount = Mount(type="bind", source="/srv/db", target="/db")
     shop = Shop(service(mount, labels=SHOP))
     assert not shop.deploy(service(mount, image="db:2", labels=SHOP))
-    assert {notice.code for notice in shop.deploy(service(NEW, labels=SHOP))} == {code}
+    assert [notice.code for notice in shop.deploy(service(NEW, labels=SHOP))] == [Code.DATA_LEFT_ON_NODE]
+
+
+@pytest.mark.parametrize("after", [service(), service(replace(OLD, target="/other")), service(name="web")])
+def test_data_that_no_service_misses_raises_no_alarm(after):
+    shop = Shop(service(OLD))
+    assert [risk.code for risk in shop.deploy(after)] == ["data-unused"]
+    assert not left_data.in_volumes(shop.view.volumes())
+    assert not any(problem.notice for problem in problems.find(shop.view, {}, shop.now).values())
+
+
+def test_a_volume_is_left_only_once_even_if_the_stack_is_removed():
+    shop = Shop(service(OLD))
+    assert shop.deploy(service(NEW))
+    shop.apply(stack_changes.remove_stack, "shop")
+    assert not shop.deploy(service(NEW))
 
 
 def test_a_volume_that_a_service_writes_to_is_not_copied():

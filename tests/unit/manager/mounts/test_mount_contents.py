@@ -8,7 +8,7 @@ import pytest
 from manager.core.planner import Transaction
 from manager.core.staged import Staged
 from manager.core.state import State
-from manager.data.risks.mount_risks import find_added_writers
+from manager.data.risks.writer_risks import find_added_writers
 from manager.dispatcher.records import report
 from manager.mounts.mount_contents import find_contents, record_contents
 from manager.mounts.volume_affinity import exclusive_volume

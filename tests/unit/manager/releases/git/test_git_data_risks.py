@@ -38,8 +38,8 @@ def files(db, volume=None, **others):
         (
             files(service(1, volumes=[DATA])),
             files(service(2, volumes=[DATA])),
-            "loses the data",
-            "data-discarded",
+            "would start without the database",
+            "database-left-behind",
         ),
         (
             files(postgres(16)),
