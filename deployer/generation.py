@@ -11,6 +11,7 @@ from deployer.loading import Stack
 from pyswarm.api import VariableRecipe
 from pyswarm.errors import Invalid
 from pyswarm.identity.stack_names import stack_filter
+from pyswarm.rules.data.contents import server_contents
 from pyswarm.rules.stacks.generated_values import ALPHABETS, DEFAULT_LENGTH, is_value
 from pyswarm.rules.volumes.volume_writers import mounts_volume
 from pyswarm.specs import ServiceSpec
@@ -48,14 +49,20 @@ async def refusal(client: Client, stack: Stack) -> str:
     if not (recipes := missing(stack)):
         return ""
     causes: dict[str, str] = {}
-    volumes = await client.volumes()
+    deployed = await client.services([stack_filter(stack.name)])
+    # The last revision shows which variables the files in use were written with. A database's password may be older.
+    volumes = [
+        volume
+        for volume in await client.volumes()
+        if server_contents(volume.contents) or not any(mounts_volume(each.spec, volume) for each in deployed)
+    ]
     for name in recipes:
         users = _users(stack, name)
         if used := [
             volume.spec.name for volume in volumes if any(mounts_volume(spec, volume) for spec in users)
         ]:
             causes[name] = f"volume {', '.join(sorted(used))} may hold data that needs an older one"
-    if await client.services([stack_filter(stack.name)]):
+    if deployed:
         number, sources = await variables.deployed_sources(client, stack.name)
         earlier = await asyncio.to_thread(variables.values_in, sources)
         causes |= {

@@ -12,6 +12,7 @@ from manager.data.replacements import refreshes
 from manager.data.risks import (
     arrival_risks,
     data_risks,
+    login_risks,
     mount_risks,
     operation_risks,
     password_risks,
@@ -63,7 +64,7 @@ ROWS: Sequence[Callable[[Staged], Iterable[Reason]]] = (
     restore_risks.find_restore_risks,
     restore_risks.find_lost_writes,
     refreshes.find_refreshed_stacks,
-    password_risks.find_replaced_passwords,
+    login_risks.find_changed_passwords,
     password_risks.find_outdated_data,
     left_variables.find_inherited,
     production_values.find_in_preview,

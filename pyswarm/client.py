@@ -742,12 +742,10 @@ class Client:
         """Set and remove variables for the stack's next deploys. Raises NotFound if one in `unset` is not stored."""
         await self._send_write(methods.CHANGE_VARIABLES, _build_variable_change(stack, values, unset))
 
-    async def check_variables(
-        self, stack: str, values: Mapping[str, str] | None = None, *, unset: Sequence[str] = ()
-    ) -> tuple[str, ...]:
-        """Return warnings about the volumes that may need a password which `change_variables` would replace."""
-        request = _build_variable_change(stack, values, unset)
-        return (await self._stub.unary(methods.CHECK_VARIABLES, request)).warnings
+    async def replaced_variables(self, stack: str, *, reveal: bool = False) -> Sequence[api.ReplacedVariable]:
+        """Return the values that stored variables have lost in the last 14 days. They are empty unless `reveal`."""
+        request = api.VariablesRequest(stack=stack, reveal=reveal)
+        return (await self._stub.unary(methods.VARIABLES, request)).replaced
 
     async def check_restore(
         self, volumes: Sequence[Volume], source: str, written_at: float | None = None
@@ -763,8 +761,6 @@ class Client:
 
     async def connect_git(self, request: api.ConnectGitRequest) -> None:
         """Have the managers deploy a stack from a repository. Raises Invalid if they cannot read it."""
-        if request.inputs.variables:
-            await self.expect([_build_variable_change(request.stack, request.inputs.variables, ())])
         request = replace(request, accepted_risks=(*request.accepted_risks, *self._acceptances))
         await self._stub.unary(methods.CONNECT_GIT, request, timeout=120)
 

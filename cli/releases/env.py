@@ -16,6 +16,7 @@ from cli.parsing import text_input
 from cli.project import stack_argument
 from cli.releases.project import previews_option, stored_name
 from pyswarm.api import VariableRecipe
+from pyswarm.docker import human
 from pyswarm.errors import Invalid
 from pyswarm.identity.stack_names import owner_of
 from pyswarm.plumbing import user_text
@@ -28,6 +29,7 @@ lazy from compose.read import decode
 lazy from pyswarm.client import Client
 
 LAYOUT = Layout(columns=("Name", "Value"), quiet="Name")
+REPLACED_LAYOUT = Layout(columns=("Name", "Value", "Replaced"), quiet="Name")
 deploy_option = click.option(
     "--deploy", is_flag=True, help="Then deploy the running commit of a stack from git again."
 )
@@ -40,15 +42,26 @@ def env() -> None:
 
 @env.command("ls")
 @stack_argument("stack")
+@click.option(
+    "--replaced", is_flag=True, help="List the values that were replaced or removed in the last 14 days."
+)
 @reveal_option
 @format_option
 @quiet_option("Only display names.")
 @previews_option
 @read_only
 async def list_variables(
-    client: Client, stack: str, reveal: bool, format: str, quiet: bool, previews: bool
+    client: Client, stack: str, replaced: bool, reveal: bool, format: str, quiet: bool, previews: bool
 ) -> None:
     """List a stack's variables."""
+    if replaced:
+        now = current_app().now()
+        rows = [
+            row(Name=old.name, Value=old.value if reveal else HIDDEN, Replaced=human.ago(old.at, now))
+            for old in reversed(await client.replaced_variables(stored_name(stack, previews), reveal=reveal))
+        ]
+        click.echo(formatted(rows, REPLACED_LAYOUT, format, quiet), nl=False)
+        return
     values = await client.variables(stored_name(stack, previews), reveal=reveal)
     rows = [row(Name=name, Value=values[name] if reveal else HIDDEN) for name in sorted(values)]
     click.echo(formatted(rows, LAYOUT, format, quiet), nl=False)
@@ -119,8 +132,6 @@ async def generate(client: Client, stack: str, names: Sequence[str], length: int
         else:
             _note_kept(stack, name)
     if generated:
-        for text in await client.check_variables(stack, unset=generated):
-            warn(f"warning: {text}")
         warn(
             f"Changed the variables of stack {stack} on {current_app().cluster_description}, for its next deploy"
         )

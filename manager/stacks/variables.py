@@ -10,7 +10,6 @@ from dataclasses import dataclass, replace
 from functools import partial
 from random import SystemRandom
 
-from manager import risks as manager_risks
 from manager.auth import authors
 from manager.auth.previews import refuse_if_removed
 from manager.auth.rbac import Access, access_of
@@ -18,11 +17,10 @@ from manager.core.controller import Controller
 from manager.core.factory import ObjectFactory
 from manager.core.planner import Transaction
 from manager.core.sealed import inputs_of, read_inputs
-from manager.core.staged import Staged
 from manager.core.state import View
-from manager.data.risks.data_dependencies import find_dependencies, replacement_warnings
 from manager.data.risks.operation_risks import ArrivingData
 from manager.data.risks.password_risks import compare_with_release
+from manager.stacks.replaced_variables import list_replaced, list_replaced_after
 from pyswarm.api import (
     ChangeVariablesRequest,
     CheckRestoreRequest,
@@ -39,7 +37,6 @@ from pyswarm.identity.stack_names import owner_of, shared_name, stack_of
 from pyswarm.objects import GitSource, PersonRole, StackVariables, Volume
 from pyswarm.plumbing.clock import Clock
 from pyswarm.rules.stacks.generated_values import is_value, make_value, refuse_placeholders
-from pyswarm.status.risks import require_accepted
 from pyswarm.transport.rpc import Peer
 from pyswarm.transport.wire import to_bytes
 
@@ -61,7 +58,9 @@ class VariableService:
             access = access_of(view, peer, self.clock.now())
             _require(access, "operator" if request.reveal else "viewer", "read", request.stack)
             inputs = inputs_of(view, self.factory, request.stack)
+            replaced = list_replaced(view, self.factory, request.stack, self.clock.now())
             return VariableValues(
+                replaced=tuple(old if request.reveal else replace(old, value="") for old in replaced),
                 values=inputs.variables if request.reveal else dict.fromkeys(inputs.variables, ""),
                 generated=tuple(inputs.generated_values()),
                 operators={
@@ -75,25 +74,15 @@ class VariableService:
         return await self.controller.read_latest(read)
 
     async def change(self, request: ChangeVariablesRequest, peer: Peer) -> RisksResponse:
-        def write(tx: Transaction) -> RisksResponse:
-            self.stage(tx, request, peer)
-            risks = manager_risks.find(Staged(tx, self.factory))
-            require_accepted(risks, request.accepted_risks or ())
-            return RisksResponse(risks=risks)
-
-        response = await self.controller.submit(write)
+        await self.controller.submit(partial(self.stage, request=request, peer=peer))
         self.check_repository(request.stack)  # a commit that was being built with the old values starts over
-        return response
+        return RisksResponse()
 
     async def check_change(self, request: ChangeVariablesRequest, peer: Peer) -> DataWarnings:
-        def read(view: View) -> DataWarnings:
-            stack = request.stack
-            _require(access_of(view, peer, self.clock.now()), "operator", "change", stack)
-            stored, now = inputs_of(view, self.factory, stack), find_dependencies(view, self.factory, stack)
-            risks = replacement_warnings(view, request, stored, now)
-            return DataWarnings(warnings=tuple(risk.text for risk in risks))
-
-        return await self.controller.read_latest(read)
+        """Answer 0.10.0's `stack env generate`. Passwords are now checked at the deploy."""
+        access = access_of(self.controller.state.view, peer, self.clock.now())
+        _require(access, "operator", "change", request.stack)
+        return DataWarnings()
 
     async def check_restore(self, request: CheckRestoreRequest, peer: Peer) -> DataWarnings:
         def read(view: View) -> DataWarnings:
@@ -215,8 +204,8 @@ def mark_generated(request: DeployRequest, inputs: GitInputs) -> DeployRequest:
 
 def attach(tx: Transaction, factory: ObjectFactory, source: GitSource) -> None:
     """Store a git connection whose inputs hold all the stack's variables."""
+    _put_record(tx, factory, source.id, GitInputs(), (), read_inputs(factory, source, None).variables)
     tx.put(source)
-    _put_record(tx, factory, source.id, GitInputs(), ())
 
 
 def detach(tx: Transaction, factory: ObjectFactory, stack: str) -> None:
@@ -242,12 +231,20 @@ def adopt(tx: Transaction, stack: str, names: Collection[str]) -> None:
 
 
 def _put_record(
-    tx: Transaction, factory: ObjectFactory, stack: str, inputs: GitInputs, recorded: authors.Authors
+    tx: Transaction,
+    factory: ObjectFactory,
+    stack: str,
+    inputs: GitInputs,
+    recorded: authors.Authors,
+    in_git: Mapping[str, str] | None = None,
 ) -> None:
+    """Store the `inputs`, and keep the values that they replace. `in_git` are the values that a connection holds."""
     record = tx.view.stack(stack).variables
+    replaced = list_replaced_after(tx.view, factory, stack, tx.now, in_git or inputs.variables)
     left = (record and record.left) or ()
-    if inputs.variables or recorded or left or (record and record.age_key):
-        sealed = factory.seal(to_bytes(VariableValues(values=inputs.variables, generated=inputs.generated)))
+    if inputs.variables or replaced or recorded or left or (record and record.age_key):
+        values = VariableValues(values=inputs.variables, generated=inputs.generated, replaced=replaced)
+        sealed = factory.seal(to_bytes(values))
         tx.put(replace(record or StackVariables(id=stack), values=sealed, authors=recorded, left=left))
     elif record is not None:
         tx.delete(record)

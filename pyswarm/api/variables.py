@@ -14,12 +14,23 @@ class VariablesRequest(Message):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class ReplacedVariable(Message):
+    """A value that a stored variable had until it was replaced or removed."""
+
+    name: str
+    value: str = field(default="", repr=False)
+    at: float = 0.0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class VariableValues(Message):
     values: StrMap = field(default_factory=dict[str, str])
     operators: StrMap = field(default_factory=dict[str, str])
     """For each variable that an operator other than the caller has set or removed: that operator's name."""
     generated: tuple[str, ...] = ()
     """The variables whose values the leader made."""
+    replaced: tuple[ReplacedVariable, ...] = ()
+    """Those of the last 14 days, the oldest first."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

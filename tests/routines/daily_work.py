@@ -121,8 +121,9 @@ def change_password(shop: Project) -> None:
         terminal.finish()
     with shop.terminal(in_variable) as terminal:
         terminal.answer("DB_PASSWORD:", NEW_PASSWORD)
-        assert "may need the old value" in terminal.finish(), "the manual's acceptance is needed"
-    shop.run(redeploy)
+        terminal.finish()
+    shop.may_warn("would get another POSTGRES_PASSWORD")
+    assert "keeps the old password" in shop.run(redeploy), "the manual's acceptance is needed"
 
 
 def copy_to_staging(shop: Project) -> None:

@@ -63,7 +63,7 @@ def shop(data="data"):
     private = {"host": "a.test", "path": "/admin", "allow": "192.0.2.1"}
     services = {
         "admin": service(**{"x-pyswarm": {"domains": [private]}}),
-        "db": service(volumes=[f"{data}:/db"], environment=["PASSWORD=${PASSWORD}"]),
+        "db": service(volumes=[f"{data}:/db"], environment=["POSTGRES_PASSWORD=${PASSWORD}"]),
     }
     backup = {"x-pyswarm": {"backup": {"to": "/backups", "every": "1d", "secret": "restic"}}}
     secrets = {"restic": {"environment": "RESTIC"}}
@@ -85,9 +85,14 @@ def run_job(manager, project):
 def change_password(manager, project):
     made_at = SystemClock().now()
     manager.note(volume(manager), backups=replace(volume(manager).backups, at=made_at))
-    manager("stack", "env", "set", "shop", "PASSWORD=second", "--accept", "old-password-needed")
+    manager("stack", "env", "set", "shop", "PASSWORD=second")
     manager("stack", "deploy")
     manager.played.answers["volume.backups"] = []
+
+
+def store_other_password(manager, project):
+    report_content(manager, "shop_db", "/db", POSTGRES_16)
+    manager("stack", "env", "set", "shop", "PASSWORD=second")
 
 
 def lose_home(manager, project):
@@ -172,9 +177,10 @@ ROWS = {
         accept="data-left-in-volume",
     ),
     "password replaced": Row(
-        "may need the old value of PASSWORD",
-        "stack env set shop PASSWORD=second",
-        ("POST", "/api/stacks/shop/variables/PASSWORD", {"value": "second"}),
+        "service shop_db would get another POSTGRES_PASSWORD",
+        "stack deploy -d",
+        ("POST", "/api/compose/deploy", {"stack": "shop", "files": {"compose.yml": json.dumps(shop())}}),
+        prepare=store_other_password,
         accept="old-password-needed",
     ),
     "job stopped": Row(
@@ -617,19 +623,6 @@ def test_an_empty_start_is_a_risk_if_it_gives_up_data(lines, node, advice):
 
 
 @pytest.mark.parametrize(
-    ("name", "database", "code"),
-    [("SMTP_PASSWORD", None, 0), ("ENCRYPTION_KEY", None, 1), ("DB_PASSWORD", POSTGRES_16, 1)],
-)
-def test_a_password_that_no_data_needs_can_be_rotated(swarm, project, name, database, code):
-    swarm("stack", "env", "set", "shop", f"{name}=first")
-    deploy_services(
-        swarm, project, {"app": service(volumes=["data:/data"], environment=[f"{name}=${{{name}}}"])}
-    )
-    report_content(swarm, "shop_app", "/data", database)
-    swarm("stack", "env", "set", "shop", f"{name}=second", code=code)
-
-
-@pytest.mark.parametrize(
     ("path", "has_content", "age", "code"),
     [
         ("/data", False, 600, 0),
@@ -666,12 +659,3 @@ def test_a_stack_that_is_created_service_by_service_is_judged_as_new(swarm):
         "database-port-published: "
         in swarm("service", "update", "--publish-add", "6379:6379", "shop_web", code=1).stderr
     )
-
-
-@pytest.mark.parametrize(("name", "code"), [("STRIPE_SECRET_KEY", 0), ("POSTGRES_PASSWORD", 1)])
-def test_a_known_server_needs_only_its_own_variables(swarm, project, name, code):
-    swarm("stack", "env", "set", "shop", f"{name}=first")
-    image = "postgres:16@" + pinned(1).partition("@")[2]
-    db = service(image=image, volumes=["data:/db"], environment=[f"{name}=${{{name}}}"])
-    deploy_services(swarm, project, {"db": db})
-    swarm("stack", "env", "set", "shop", f"{name}=second", code=code)

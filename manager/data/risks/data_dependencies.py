@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from manager.core.factory import ObjectFactory
 from manager.core.sealed import unpack
 from manager.core.state import View
-from pyswarm.api import ChangeVariablesRequest, GitInputs, StackSources
+from pyswarm.api import StackSources
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Config, Reason, Secret, StackRevision, Volume
@@ -39,8 +39,6 @@ class Password:
     is_generated: bool
     volumes: Sequence[Volume]
     """The stack's volumes whose services get the value."""
-    directories: Sequence[str]
-    """The node paths in which those services have a database."""
     may_have_database: bool
     """False if the nodes have seen all the volumes of those services, and have found no database server's files."""
     is_login: bool
@@ -93,15 +91,10 @@ def find_dependencies(
             is_login = bool(servers) and not _ENCRYPTION_KEY.search(name)
             users = servers if is_login else users
             written = [volume for volume in volumes if any(mounts_volume(spec, volume) for spec in users)]
-            deployed = filter(None, (view.service_named(spec.name) for spec in users))
-            paths = {
-                path for service in deployed for path in database_sources(service) if path.startswith("/")
-            }
             passwords[name] = Password(
                 value,
                 is_generated,
                 written,
-                sorted(paths),
                 any(_may_have_database(view, spec) for spec in users),
                 is_login,
             )
@@ -147,29 +140,6 @@ def _mounts(factory: ObjectFactory, revision: StackRevision, volume: Volume) -> 
     """Return whether a release mounted the named volume. Specs do not show which anonymous volume a service had."""
     services = unpack(factory, revision.content).services if volume.owner is None else ()
     return any(mounts_volume(spec, volume) for spec in services)
-
-
-def replacement_warnings(
-    view: View, change: ChangeVariablesRequest, stored: GitInputs, now: Dependencies | None
-) -> Iterator[Reason]:
-    """Yield a warning for each password that the change replaces or removes while a volume may need it."""
-    for name in sorted({*change.values, *change.unset}):
-        old, new, volumes, directories = stored.variables.get(name), change.values.get(name), (), ()
-        if now and (password := now.passwords.get(name)):
-            if not (password.may_have_database or password.is_generated or _ENCRYPTION_KEY.search(name)):
-                continue  # such as the mail password of an app with uploads
-            old, volumes, directories = password.value, password.volumes, password.directories
-        elif now is None and old and (name in stored.generated or _PASSWORD.search(name)):
-            # `stack rm` keeps the volumes and deletes the history, so the stored value is the last copy.
-            volumes = view.stack(change.stack).members(Volume)
-        is_ignored = new == "" and name in stored.generated
-        if (volumes or directories) and new != old and not is_ignored:
-            names = ", ".join([*sorted(map(display_name, volumes)), *directories])
-            text = (
-                f"the data in {'volume ' if volumes else ''}{names} may need the old value of {name}. "
-                "A database keeps its password until you change it there too, for example with `ALTER USER`"
-            )
-            yield new_risk(RiskCode.OLD_PASSWORD_NEEDED, text, variable=name, volumes=names)
 
 
 def _may_depend_on(volumes: Sequence[Volume], name: str, password: Password) -> bool:

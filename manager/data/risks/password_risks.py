@@ -1,41 +1,19 @@
-"""Finds the changes after which a volume's data no longer fits its stack's passwords or migrations."""
+"""Finds the restores and copies after which a volume's data no longer fits its stack's passwords or migrations."""
 
 from collections.abc import Callable, Iterator
 
 from manager.core.factory import ObjectFactory
-from manager.core.sealed import inputs_of, read_inputs
+from manager.core.sealed import inputs_of
 from manager.core.staged import Staged
 from manager.core.state import View
 from manager.data.risks.data_dependencies import (
     find_dependencies,
     find_writer,
-    replacement_warnings,
     restore_warnings,
 )
 from manager.data.risks.operation_risks import ArrivingData, find_arriving_data
-from pyswarm.api import ChangeVariablesRequest
 from pyswarm.identity.stack_names import stack_of
-from pyswarm.objects import GitSource, Reason, StackVariables, Volume
-
-
-def find_replaced_passwords(staged: Staged) -> Iterator[Reason]:
-    view, factory = staged.view, staged.factory
-    # A stack's variables are in its git connection, its own record, or both.
-    sources = {obj.id: old for old, new in staged.changed(GitSource) if (obj := old or new)}
-    records = {obj.id: old for old, new in staged.changed(StackVariables) if (obj := old or new)}
-    for name in sorted({*sources, *records}):
-        stack = view.stack(name)
-        if stack.preview and stack.preview.state != "active":
-            continue  # its volumes are deleted with its variables
-        before = read_inputs(factory, sources.get(name, stack.repository), records.get(name, stack.variables))
-        after = inputs_of(view, factory, name)
-        if before.variables != after.variables:
-            change = ChangeVariablesRequest(
-                stack=name,
-                values=dict(after.variables.items() - before.variables.items()),
-                unset=tuple(before.variables.keys() - after.variables.keys()),
-            )
-            yield from replacement_warnings(view, change, before, find_dependencies(view, factory, name))
+from pyswarm.objects import Reason, Volume
 
 
 def find_outdated_data(staged: Staged) -> Iterator[Reason]:

@@ -34,7 +34,7 @@ def find_unreadable_databases(staged: Staged) -> Iterator[Reason]:
             continue
         if staged.is_being_replaced(after):
             continue
-        problem = find_unreadable(after.spec, _list_next_contents(view, before, after))
+        problem = find_unreadable(after.spec, list_next_contents(view, before, after))
         if problem is None or (
             before and problem == find_unreadable(before.spec, _list_contents(view, before))
         ):
@@ -64,7 +64,7 @@ def _list_contents(view: View, service: Service) -> list[MountContent]:
     return [*on_volumes, *found]
 
 
-def _list_next_contents(view: View, before: Service | None, after: Service) -> list[MountContent]:
+def list_next_contents(view: View, before: Service | None, after: Service) -> list[MountContent]:
     """Add the data that the service still has after a change to its mounts, which the records do not connect yet."""
     earlier = _list_contents(view, before) if before else []
     mounts = [mount for mount in after.spec.task.container.mounts if mount.source and not mount.read_only]
@@ -96,7 +96,7 @@ def find_changed_c_libraries(staged: Staged) -> Iterator[Reason]:
         if staged.awaits_build(after.spec) or not find_c_library(after.spec.task):
             continue
         earlier = before.spec.task if before else None
-        contents = (_with_image(view, content) for content in _list_next_contents(view, before, after))
+        contents = (_with_image(view, content) for content in list_next_contents(view, before, after))
         change = find_other_order(after.spec.task, contents, earlier)
         if change is None:
             continue

@@ -6,14 +6,12 @@ import secrets
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
-from manager import risks
 from manager.auth import authors
 from manager.auth.rbac import access_of
 from manager.core.controller import Controller
 from manager.core.factory import ObjectFactory
 from manager.core.planner import Transaction
 from manager.core.sealed import inputs_of
-from manager.core.staged import Staged
 from manager.core.state import View
 from manager.releases.git import sources
 from manager.releases.git.follower import GitFollower
@@ -40,7 +38,6 @@ from pyswarm.plumbing.clock import Clock
 from pyswarm.rules.backups import rehearsal
 from pyswarm.rules.stacks import repositories
 from pyswarm.rules.stacks.git import COMMIT, check_settings
-from pyswarm.status.risks import require_accepted
 from pyswarm.transport.rpc import Peer
 from pyswarm.transport.wire import to_bytes
 
@@ -82,7 +79,6 @@ class GitService:
             if not request.settings.previews:
                 previews.forget_branches(tx, request.stack)
             access_of(tx.view, peer, tx.now).check_quota(tx.view, tx.changes)
-            require_accepted(risks.find(Staged(tx, self.factory)), request.accepted_risks)
 
         await self.controller.submit(write)
         self.follower.check_soon(request.stack)

@@ -1,4 +1,4 @@
-"""A restore and a new password name what a volume's data depends on."""
+"""A restore names what a volume's data depends on."""
 
 import re
 import shlex
@@ -12,12 +12,10 @@ from pyswarm.objects import Grant, Volume
 from pyswarm.transport.rpc import Peer
 from tests.unit.leader_parts import call
 from tests.unit.service_data import postgres
-from tests.unit.stack_releases import history, hooked, report_database, service, write
+from tests.unit.stack_releases import history, hooked, service, write
 
 ADMIN = Peer("admin")
 USES = [{"environment": ["URL=db://a:${KEY}@db", "MODE=${MODE:-a}"]}, {"secrets": ["key"]}]
-WARNING = "volume shop_data may need the old value of KEY"
-ACCEPT = ("--accept", "old-password-needed")
 
 
 def deploy(swarm, project, stack="shop", version=1, use=USES[0], code=0):
@@ -40,29 +38,8 @@ def check(swarm, volume, source="shop_data", at=None, peer=ADMIN):
     return call(swarm, swarm.control.check_restore(request, peer)).warnings
 
 
-def change_despite_refusal(swarm, *arguments):
-    """Run `stack env ARGUMENTS` with the risk accepted, and return the refusal without that."""
-    refusal = swarm("stack", "env", *arguments, code=1).stderr
-    swarm("stack", "env", *arguments, *ACCEPT)
-    return refusal
-
-
 def run_last_command(swarm, warning):
     return swarm(*shlex.split(re.findall("`pyswarm (.*?)`", warning)[-1]))
-
-
-@pytest.mark.parametrize("use", USES)
-def test_each_step_that_replaces_a_password_names_its_volume(swarm, project, use):
-    swarm("stack", "env", "set", "shop", "MODE=a")
-    deploy(swarm, project, use=use)
-    old = read_key(swarm)
-    assert WARNING in change_despite_refusal(swarm, "unset", "shop", "KEY")
-    assert "volume shop_data may hold" in deploy(swarm, project, use=use, code=1).stderr
-    assert WARNING in swarm("stack", "env", "generate", "shop", "KEY").stderr
-    assert WARNING in change_despite_refusal(swarm, "set", "shop", "KEY=new")
-    assert "volume" not in swarm("stack", "env", "set", "shop", f"KEY={old}", "MODE=b").stderr
-    swarm("stack", "rm", "shop")
-    assert "shop_data" in change_despite_refusal(swarm, "unset", "shop", "--all")
 
 
 @pytest.mark.parametrize("use", USES)
@@ -70,7 +47,7 @@ def test_an_older_backup_has_an_older_password(swarm, project, use):
     deploy(swarm, project, use=use)
     old, at = read_key(swarm), history(swarm)[0].applied_at
     assert not check(swarm, "shop_data", at=at)
-    swarm("stack", "env", "set", "shop", "KEY=new", *ACCEPT)
+    swarm("stack", "env", "set", "shop", "KEY=new")
     deploy(swarm, project, version=2, use=use)
     (password,) = check(swarm, "shop_data", at=at)
     assert old not in password
@@ -114,16 +91,3 @@ def test_data_that_arrived_after_a_release_may_have_another_password(swarm, proj
     assert not check(swarm, "shop_data", at=at)
     assert "another value of KEY" in check(swarm, "shop_data", at=at + 2)[-1]
     assert "older than revision 1" in " ".join(swarm("why", "shop_data").stdout.split())
-
-
-def test_a_new_password_names_a_database_in_a_bind(swarm, project):
-    db = service(
-        volumes=["/srv/db:/db"], environment=["PASSWORD=${KEY}"], **{"x-pyswarm": {"shared_binds": True}}
-    )
-    write(project, {"db": db}, **{"x-pyswarm": {"generate": ["KEY"]}})
-    swarm("stack", "deploy", "-p", "shop")
-    report_database(swarm, "shop_db")
-    assert (
-        "the data in /srv/db may need the old value of KEY"
-        in swarm("stack", "env", "set", "shop", "KEY=new", code=1).stderr
-    )

@@ -115,14 +115,15 @@ def test_a_new_url_keeps_the_webhooks_secret(swarm, repository):
     assert source(swarm).webhook_key == key
 
 
-def test_connecting_does_not_replace_a_password_unasked(git_manager, repository, tmp_path):
-    git_manager("volume", "create", "--label", "com.docker.stack.namespace=shop", "shop_data")
+def test_connecting_keeps_the_password_that_it_replaces(git_manager, repository, tmp_path):
     git_manager("stack", "env", "set", "shop", "DB_PASSWORD=old")
     (tmp_path / "new.env").write_text("DB_PASSWORD=new\n")
     repository.push("First", compose(1))
     flags = ("--detach", "--env-file", str(tmp_path / "new.env"))
-    assert "may need the old value of DB_PASSWORD" in connect(git_manager, repository, *flags, code=1).stderr
-    connect(git_manager, repository, *flags, "--accept", "old-password-needed")
+    connect(git_manager, repository, *flags)
+    git_manager("stack", "env", "unset", "shop", "DB_PASSWORD")
+    listed = git_manager("stack", "env", "ls", "shop", "--replaced", "--reveal", "--format", "{{.Value}}")
+    assert listed.stdout.split() == ["new", "old"]
 
 
 def test_a_plan_has_values_only_when_asked(swarm, repository):
