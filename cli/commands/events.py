@@ -55,7 +55,7 @@ def event_attributes(event: EventMessage) -> dict[str, str]:
         }
         found |= {key: rfc3339(int(at)) for key, at in times.items() if at}
         if volume.move is not None:
-            found |= {on_its_way(volume): volume.move.phase, "to": volume.move.to}
+            found |= {on_its_way(volume): volume.move.step, "to": volume.move.to}
     if task is not None:
         status = task.status
         found |= {"state": status.state.name.lower(), "node": task.node_id, "error": status.err}

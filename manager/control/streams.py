@@ -61,7 +61,7 @@ from pyswarm.errors import Conflict, Invalid, NoSuchObject, PyswarmError, Unavai
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.logs.batches import unpacked
 from pyswarm.logs.search import searched
-from pyswarm.objects import Task, TaskState
+from pyswarm.objects import Task, TaskState, Volume
 from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.status.phrases import phrase
 from pyswarm.status.reasons import quote, task_error
@@ -149,6 +149,8 @@ class AgentStreams:
         if first.verb == TransferProgress.verb and (queued := await self._report_queued(first, peer)):
             yield NodeReply(kind="result", text=json.dumps(queued))
             return
+        if first.verb == TransferProgress.verb:
+            first = await self.controller.read(partial(_about_scratch, command=first))
         if first.verb in REPOSITORY_VERBS:
             access = await self.controller.read(partial(self.permissions.access, peer=peer))
             first = await self.controller.read(
@@ -259,3 +261,10 @@ async def _feed_command(conversation: Conversation, messages: AsyncIterator[Node
     async for message in messages:
         await conversation.send(AnswerInput(command=message))
     await conversation.finish_input()
+
+
+def _about_scratch(view: View, command: NodeCommand) -> NodeCommand:
+    """Redirect a `TransferProgress` to the scratch volume in which the volume's new data arrives, if it has one."""
+    volume = view.by_name(Volume, read(TransferProgress, command.args).name)
+    scratch = volume and volume.move and volume.move.scratch
+    return TransferProgress(name=scratch).command(command.node) if scratch else command

@@ -200,7 +200,7 @@ class Tables:
         self.volumes_by_source = self._index(Volume, _list_copy_sources)
         self.volumes_by_role = self._index(
             Volume,
-            lambda v: ("scratch",) if v.is_scratch else ("replaced",) if v.replacement else (),
+            lambda v: ("scratch",) if v.is_scratch else ("replaced",) if v.gets_new_data else (),
         )
         self.volumes_by_backup_source = self._index(Volume, _list_restore_sources)
         self.services_by_previous_file = self._index(
@@ -439,7 +439,7 @@ class View:
         return self._tables.volumes_by_role.get("scratch")
 
     def volumes_being_replaced(self) -> list[Volume]:
-        """Return the volumes for which a client is making new data."""
+        """Return the volumes that are getting new data. A copy that waits for its source has no `replacement` yet."""
         return self._tables.volumes_by_role.get("replaced")
 
     def is_restore_source(self, name: str) -> bool:

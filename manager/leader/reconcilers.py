@@ -6,6 +6,7 @@ from manager.core.clock_skew import ClockSkewReconciler
 from manager.core.state import Reconciler
 from manager.data.moves.drain import IdleVolumeDrain
 from manager.data.moves.moves import VolumeMoves
+from manager.data.replacements.leader_steps import LeaderSteps
 from manager.data.replacements.states import Replacements
 from manager.data.replicas.failover import VolumeFailover
 from manager.data.restore_points.replaced import ReplacedPoints
@@ -66,6 +67,7 @@ def reconcilers(
         GroupRecorder(),
         Replacements(),
         VolumeMoves(),
+        LeaderSteps(),
         ReplacedPoints(),
         DueCommands(),
         GroupSettings(),

@@ -10,6 +10,7 @@ from manager.data.backups.log_worker import LogWorker
 from manager.data.backups.scheduler import BackupScheduler
 from manager.data.backups.verifier import BackupVerifier
 from manager.data.moves.mover import VolumeMover
+from manager.data.replacements.replacer import Replacer
 from manager.data.replicas.replicator import VolumeReplicator
 from manager.data.requests.disk_check import DiskCheck
 from manager.data.restore_points.expiry import KeptDataExpiry
@@ -71,6 +72,7 @@ def workers(
         "machine probes": MachineProber(controller, responding_hosts, peers.reaches).run,
         "reboots": RebootSender(controller, parts.images.ask_node, dispatcher.confirm_routes).run,
         "encryption switch": parts.data_path.run,
+        "replacements": Replacer(controller, broker, clock, parts.ids, locks, factory.unseal, waiting).run,
         "volume moves": VolumeMover(controller, broker, clock, parts.ids, locks, factory.unseal, waiting).run,
         "volume removals": parts.volume_remover.run,
         "kept data": after_reconnects(KeptDataExpiry(controller, clock).run),

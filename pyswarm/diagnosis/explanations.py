@@ -902,7 +902,7 @@ def volume(found: Volume, cluster: Snapshot) -> Answer:
     if found.move is not None:
         elapsed = _duration(cluster.now - found.move.since)
         sentences.append(
-            f"It has been {on_its_way(found)} to {cluster.host(found.move.to)} for {elapsed}: {found.move.phase}."
+            f"It has been {on_its_way(found)} to {cluster.host(found.move.to)} for {elapsed}: {found.move.step}."
         )
     for kind, when in (("copy", copied_at(found)), ("backup", found.backups.at)):
         if when and not (kind == "copy" and (home_lost or found.spec.copies <= 1)):

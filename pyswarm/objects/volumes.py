@@ -45,11 +45,11 @@ class PlanBasis(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Replacement(Message):
-    """The making of new data for volumes by a client. See `manager.data.replacements.states`."""
+    """The making of new data for volumes. See `manager.data.replacements.states`."""
 
     id: str
     service_id: str
-    """The service whose spec changes with the data, or "" in a replacement of `stack`."""
+    """The service whose spec changes with the data, or "" if there is no single one."""
     state: Literal["filling", "pausing", "stopping", "open", "committed", "abandoned"] = "pausing"
     paused: tuple[str, ...] = ()
     """The ids of the services that do not run meanwhile. Those that write to the volumes are added last."""
@@ -97,6 +97,8 @@ class VolumeMove(Message):
     """Why the operation cannot be done."""
     replacement: Replacement | None = None
     """None in a move, and in a restore or copy that has not begun yet."""
+    is_filled: bool = False
+    """In a restore or copy: whether `scratch` has all the new data."""
     snapshot: str = ""
     backup: str = ""
     series: str = ""
@@ -125,6 +127,13 @@ class VolumeMove(Message):
     def scratch(self) -> str:
         """Return the name of the volume in which the `replacement` makes the new data, or "" without one."""
         return self.source if self.replacement else ""
+
+    @property
+    def step(self) -> MovePhase:
+        """Return the phase to show. While `scratch` is filled, `phase` is one in which 0.10.0 leaves it alone."""
+        if self.replacement and self.replacement.state == "filling" and not self.is_filled:
+            return "copying" if self.phase == "copied" else "finishing"
+        return self.phase
 
     def with_operation(self, operation: Restore | Copy) -> VolumeMove:
         if isinstance(operation, Copy):

@@ -41,6 +41,7 @@ from pyswarm.objects import (
     VolumeCopy,
     alive,
 )
+from pyswarm.objects.volume_operations import Load
 from pyswarm.plumbing.clock import SeededIds
 from pyswarm.rules.services.convergence.progress import Progress, assess
 from pyswarm.rules.tasks.up_to_date import Known
@@ -196,6 +197,10 @@ class Stage:
 
     def _copied(self, volume: Volume) -> Volume:
         """Return a moving volume as it is after the next pass of its copy has completed."""
+        if volume.replacement and volume.replacement.state == "filling" and volume.operation != Load():
+            return replace(volume, move=replace(volume.move, is_filled=True))
+        if volume.gets_new_data and not volume.replacement:
+            return volume
         phase = {"copying": "copied", "finishing": "finished"}.get(volume.move.phase if volume.move else "")
         return volume if phase is None else replace(volume, move=replace(volume.move, phase=phase))  # type: ignore[arg-type,type-var]
 

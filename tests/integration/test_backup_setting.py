@@ -12,6 +12,7 @@ import pytest
 from manager.data.transfers.transfer import list_request
 from pyswarm.errors import Invalid
 from pyswarm.objects import Secret, Volume
+from pyswarm.operations.backups import volume_restore
 from pyswarm.restic.repository import Repository, is_missing, run_once, run_restic
 from pyswarm.specs import STACK_LABEL, VolumeSpec
 from tests.integration.backup_cluster import PASSWORD, cluster
@@ -81,9 +82,10 @@ def test_a_redeployed_volume_points_to_the_backups_of_the_removed_one(tmp_path: 
         assert remedy in swarm("backup", "--now").stderr
         assert remedy not in swarm("backup", "--now").stderr
 
-        monkeypatch.setattr(
-            "pyswarm.operations.backups.volume_restore.arrived", AsyncMock()
-        )  # this agent cannot
+        # This manager runs no restores.
+        chosen = next(b["id"] for b in swarm.played.answers[request.verb] if b["id"].startswith(old))
+        monkeypatch.setattr(volume_restore, "_await_choice", AsyncMock(return_value=chosen))
+        monkeypatch.setattr(volume_restore, "arrived", AsyncMock())
         said = swarm("volume", "restore", "--snapshot", old, "shop_eu_rows").stderr
         assert re.search(rf"Restoring backup {old} of shop_eu_rows, from 20.* \(.* ago\)", said)
 

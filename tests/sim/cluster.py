@@ -13,7 +13,8 @@ from dataclasses import fields, replace
 from manager.core.controller import Controller, Mutation
 from manager.core.planner import Planner
 from manager.core.state import Reconciler, State, View
-from manager.data.moves.mover import record_move, to_copy
+from manager.data.moves.mover import to_copy
+from manager.data.transfers.steps import record_moves
 from manager.dispatcher.assignments import Tracker, assignments_for
 from manager.dispatcher.reports import LatestReports
 from manager.dispatcher.service import Dispatcher
@@ -248,7 +249,9 @@ class Manager:
                     cluster.copied(volume.spec.name, volume.node_id, volume.move.to)
                 phase = "copied" if volume.move.phase == "copying" else "finished"
                 done = replace(volume.move, phase=phase)
-                await controller.submit(lambda tx, volume=volume, done=done: record_move(tx, volume, done))
+                await controller.submit(
+                    lambda tx, volume=volume, done=done: record_moves(tx, [volume], [done])
+                )
 
     async def _serve(self, controller: Controller, dispatcher: Dispatcher) -> None:
         """Start serving once the state is loaded, as a real manager does."""

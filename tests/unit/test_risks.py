@@ -6,6 +6,7 @@ from contextlib import asynccontextmanager
 from dataclasses import replace
 from types import SimpleNamespace
 from typing import NamedTuple
+from unittest.mock import AsyncMock
 
 import pytest
 from aiohttp.test_utils import TestClient, TestServer
@@ -348,6 +349,8 @@ async def test_a_restore_names_a_removed_member_of_the_backup(cluster, monkeypat
         backup = {"id": "a" * 64, "time": 1.0, "series": "s", "checksum": "", "provisional": False}
         manager.played.answers["volume.backups"] = [backup | {"group": ["shop_data", "shop_log"]}]
 
+    # This manager runs no restores, so the command would wait for its choice of a backup.
+    monkeypatch.setattr("pyswarm.operations.backups.volume_restore._await_choice", AsyncMock())
     row = ROWS["older password restored"]._replace(
         text="shop_log is part of this backup, but is not restored"
     )

@@ -444,7 +444,7 @@ class Watch:
     def _volume_status(self, volume: Volume) -> Status:
         answer = explanations.volume(self._with_settings(volume), self._cluster(()))
         services = cast("dict[str, Service]", self._objects.get("service", {})).values()
-        progress = {"step": MOVE_STEPS.get(volume.move.phase, volume.move.phase)} if volume.move else None
+        progress = {"step": MOVE_STEPS.get(volume.move.step, volume.move.step)} if volume.move else None
         return Status(
             progress,
             None if answer.well else answer,

@@ -21,8 +21,8 @@ from manager.data.backups.pruning import Pruning, is_current
 from manager.data.backups.rounds import ADMISSION_TIME, Round, in_turn, list_repositories
 from manager.data.backups.runs import BackupRun, merge_freezes, plan_runs
 from manager.data.backups.steps import Part, on_all_nodes
-from manager.data.moves.restore_members import group_to_record
 from manager.data.replicas.replication import is_untried, next_backup
+from manager.data.requests.restore_members import group_to_record
 from manager.data.transfers.locks import Holder, Waiting
 from manager.data.transfers.stored_data import require_data
 from manager.data.transfers.transfer import ask_node, backup_of, list_request

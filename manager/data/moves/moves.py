@@ -20,14 +20,13 @@ The reconciler has three kinds of work key (`manager.core.state.Key`): `("move",
 `("node", id)` clears the recorded move failures of a node that is active again, and `("gather", service name)` brings
 a replica's inherited volumes to the node of its other volumes."""
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import replace
+from functools import partial
 
 from manager.core.state import Changed, Key, Plan, View
-from manager.data.moves import swaps
 from manager.data.moves.move_turns import may_stop_tasks
-from manager.data.restore_points.replaced import begin_replaced_point
-from manager.data.volumes import copies as volume_copies
+from manager.data.volumes.operations import failure_of, move_of
 from manager.data.volumes.users import (
     about_work,
     arriving_tasks,
@@ -40,7 +39,6 @@ from manager.data.volumes.users import (
 from manager.mounts.volume_affinity import Homes, local_volumes
 from manager.mounts.volume_generations import arrived, without_move
 from manager.scheduler.filters import node_reason
-from pyswarm.identity.mentions import mention
 from pyswarm.objects import (
     MovePhase,
     Node,
@@ -52,6 +50,7 @@ from pyswarm.objects import (
     Volume,
     VolumeMove,
 )
+from pyswarm.objects.volume_operations import Move
 from pyswarm.rules.tasks.states import holds_resources, live
 from pyswarm.rules.volumes.left_data import left_on, with_left_on
 from pyswarm.status.codes import Code
@@ -74,11 +73,9 @@ class VolumeMoves:
             if obj.move is not None:
                 return (("move", obj.move.group),)
             if change.after is None or (isinstance(change.before, Volume) and change.before.move):
-                return self.everything(view)  # a copy may be waiting for this volume
+                return self.everything(view)  # the rest of its group or replica may be waiting for it
             rehomed = isinstance(change.before, Volume) and change.before.node_id != obj.node_id
             return self.everything(view) if rehomed or obj.owner else ()
-        if isinstance(obj, Service):  # it may mount the source of a copy again
-            return [("move", v.move.group) for v in view.volumes() if v.move and v.move.source]
         if isinstance(obj, Task) and _waits_with_inherited_volumes(obj):
             return (("gather", obj.service_name),)
         if isinstance(obj, Node) and obj.spec.availability == "active":
@@ -109,14 +106,14 @@ class VolumeMoves:
                 for task in filter(_waits_with_inherited_volumes, tasks):
                     _gather(view, task, plan, now)
                 continue
-            volumes = [v for v in view.volumes() if v.move is not None and v.move.group == key[1]]
+            volumes = [v for v in view.volumes() if v.operation == Move() and move_of(v).group == key[1]]
             if not volumes:
                 continue
-            if any(volume.replacement for volume in volumes):
-                plan.puts.extend(swaps.advance(view, volumes, now))
-            elif failure := _abandon_reason(view, volumes, plan, key, now):
+            if failure := _abandon_reason(view, volumes, now, partial(plan.wake_at, key)):
                 for volume in volumes:
-                    plan.put(_aborted(view, volume, failure, now))
+                    # A node that was only unreachable or drained gets another chance when it is back.
+                    move = move_of(volume)
+                    plan.put(aborted(view, volume, failure, [move.to] if move.error else [], now))
             elif not _awaits_turn(view, volumes):
                 _advance(view, volumes, plan, now)
             elif may_stop_tasks(view, volumes, stopping, now):
@@ -152,23 +149,13 @@ def _gather(view: View, task: Task, plan: Plan, now: float) -> None:
             plan.put(with_new_move(volume, target.id, volume.id, now))
 
 
-def _aborted(view: View, volume: Volume, failure: Reason, now: float) -> Volume:
+def aborted(view: View, volume: Volume, failure: Reason, given_up: Iterable[str], now: float) -> Volume:
+    """Return the volume after its operation has failed. A drain does not try the nodes with the ids `given_up`."""
     home = view.get(Node, volume.node_id)
     drained = home is not None and home.spec.availability == "drain"
-    failed_targets = {*volume.failed_targets, *_targets_to_give_up(view, volume)} if drained else ()
-    aborted = replace(without_move(volume), stranded=drained, failed_targets=tuple(sorted(failed_targets)))
-    return with_move_failure(aborted, failure, now)
-
-
-def _targets_to_give_up(view: View, volume: Volume) -> list[str]:
-    """Return the ids of the nodes that a drain should not try after this aborted move."""
-    move = volume.move
-    assert move is not None, "it moves"
-    if move.snapshot or move.source:
-        # Any new move would erase the failure of this restore or copy before the user has seen it.
-        return [node.id for node in view.nodes()]
-    # A node that was only unreachable or drained gets another chance when it is back.
-    return [move.to] if move.error else []
+    failed_targets = {*volume.failed_targets, *given_up} if drained else ()
+    ended = replace(without_move(volume), stranded=drained, failed_targets=tuple(sorted(failed_targets)))
+    return with_move_failure(ended, failure, now)
 
 
 def _clear_move_failures(view: View, node_id: str, plan: Plan) -> None:
@@ -184,44 +171,55 @@ def with_new_move(volume: Volume, to: str, group: str, now: float) -> Volume:
     return replace(volume, move=VolumeMove(to=to, group=group, since=now), trouble="", move_reason=None)
 
 
-def _abandon_reason(view: View, volumes: Sequence[Volume], plan: Plan, key: Key, now: float) -> Reason | None:
+def _abandon_reason(
+    view: View, volumes: Sequence[Volume], now: float, wake_at: Callable[[float], object]
+) -> Reason | None:
     """Return why the move of these volumes must be aborted, or None if it can continue."""
+    if error := find_error(view, volumes):
+        return error
     for volume in volumes:
-        assert volume.move is not None, "it moves"
-        if volume.move.error:
-            return reason(
-                Code.MOVE_FAILED, volume=mention(volume), detail=about_work(view, volume.move.error, volumes)
-            )
-        if volume.move.source and (detail := volume_copies.failure(view, volume.move)):
-            return reason(Code.MOVE_FAILED, volume=mention(volume), detail=detail)
+        target_id = move_of(volume).to
         if _target_drained(view, volume):
-            detail = phrase("node {} was drained during the move", view.hostname(volume.move.to))
-            return reason(Code.MOVE_FAILED, volume=mention(volume), detail=detail)
-        for id in (volume.move.to,) if volume.move.snapshot else (volume.node_id, volume.move.to):
-            node = view.get(Node, id)
-            if node is None:
-                return reason(Code.MOVE_NODE_REMOVED, node=id)
-            if node.status.state == NodeState.READY:
-                continue
-            end = node.status.since + (0.0 if _blocked_by(view, volume, node) else UNREACHABLE_TIMEOUT)
-            if end <= now:
-                return reason(Code.MOVE_NODE_UNREACHABLE, node=node.description.hostname)
-            plan.wake_at(key, end)
+            return failure_of(volume, phrase("node {} was drained during the move", view.hostname(target_id)))
+        for node_id in (volume.node_id, target_id):
+            patience = 0.0 if _blocked_by(view, volume, node_id) else UNREACHABLE_TIMEOUT
+            if failure := find_node_failure(view, node_id, patience, now, wake_at):
+                return failure
     return _find_filled_target(view, volumes)
+
+
+def find_error(view: View, volumes: Sequence[Volume]) -> Reason | None:
+    """Return the error that a step on one of these volumes has recorded."""
+    failed = next((volume for volume in volumes if move_of(volume).error), None)
+    return failed and failure_of(failed, about_work(view, move_of(failed).error, volumes))
+
+
+def find_node_failure(
+    view: View, node_id: str, patience: float, now: float, wake_at: Callable[[float], object]
+) -> Reason | None:
+    """Return a failure if the node was removed, or has been unreachable for `patience` seconds."""
+    node = view.node(node_id)
+    if node is None:
+        return reason(Code.MOVE_NODE_REMOVED, node=node_id)
+    if node.status.state != NodeState.READY:
+        if node.status.since + patience <= now:
+            return reason(Code.MOVE_NODE_UNREACHABLE, node=node.description.hostname)
+        wake_at(node.status.since + patience)
+    return None
 
 
 def _find_filled_target(view: View, volumes: Sequence[Volume]) -> Reason | None:
     """The scheduler keeps no room for a move, so look again before a drain stops the volumes' tasks."""
     first = volumes[0]
     move, home = first.move, view.node(first.node_id)
-    if move is None or move.phase != "copied" or move.snapshot or move.source:
+    if move is None or move.phase != "copied":
         return None
     target = view.node(move.to)
     if home is None or home.spec.availability != "drain" or target is None or node_reason((), target):
         return None
     has_users = any(users(view, volume.spec.name, home.id) for volume in volumes)
     if has_users and (detail := lack_of_room(view, volumes, target)):
-        return reason(Code.MOVE_FAILED, volume=mention(first), detail=phrase("{}", detail))
+        return failure_of(first, phrase("{}", detail))
     return None
 
 
@@ -230,62 +228,39 @@ def _target_drained(view: View, volume: Volume) -> bool:
 
     A move is aborted for this reason only while the volume's services still run on the source node. Once they have been
     stopped for the final transfer, the move goes on."""
-    if volume.move is None or volume.move.snapshot or not _copying(volume):
+    if volume.move is None or not _copying(volume):
         return False
     target = view.get(Node, volume.move.to)
     return target is not None and target.spec.availability == "drain"
 
 
-def _blocked_by(view: View, volume: Volume, node: Node) -> bool:
-    """Return whether the volume's move causes needless downtime by waiting for the unreachable `node`.
+def _blocked_by(view: View, volume: Volume, node_id: str) -> bool:
+    """Return whether the volume's move causes needless downtime by waiting for an unreachable node.
 
     That is the case if all of these hold:
-    - `node` is the move's destination.
+    - The node is the move's destination.
     - The volume's services have already been stopped for the move.
     - They could restart on the source node if the move were aborted."""
-    move, home = volume.move, view.get(Node, volume.node_id)
-    assert move is not None, "it moves"
-    stopped = node.id == move.to and not move.snapshot and move.phase not in ("copying", "copied")
+    home = view.get(Node, volume.node_id)
+    stopped = node_id == move_of(volume).to and not _copying(volume)
     return stopped and home is not None and not node_reason((), home)
 
 
 def _awaits_turn(view: View, volumes: Sequence[Volume]) -> bool:
-    """Return whether these volumes are ready for the last pass of a move. A restore or `volume copy` takes no turn."""
-    moves = [volume.move for volume in volumes if volume.move is not None]
-    return all(
-        move.phase == "copied" and view.is_ready(move.to) and not (move.snapshot or move.source)
-        for move in moves
-    )
+    """Return whether these volumes are ready for the last pass of a move."""
+    return all(move.phase == "copied" and view.is_ready(move.to) for move in map(move_of, volumes))
 
 
 def _advance(view: View, volumes: Sequence[Volume], plan: Plan, now: float) -> None:
-    phases = {volume.move.phase for volume in volumes if volume.move is not None}
-    target_ready = all(view.is_ready(volume.move.to) for volume in volumes if volume.move is not None)
-    sources = [source for v in volumes if v.move and (source := view.by_name(Volume, v.move.source))]
-    if any(source.move or volume_copies.writing_tasks(view, source) for source in sources):
-        return
-    if phases == {"copied"} and target_ready:
-        _enter_phase(plan, volumes, "stopping")
-    elif phases == {"stopping"} and not any(is_in_use(view, v) for v in volumes):
+    phases = {move_of(volume).phase for volume in volumes}
+    if phases == {"stopping"} and not any(is_in_use(view, v) for v in volumes):
         _enter_phase(plan, volumes, "finishing")
     elif phases == {"finished"}:
-        if replaced := [v for v in volumes if v.move and (v.move.snapshot or v.move.source)]:
-            cause = "volume copy" if sources else "volume restore"
-            begin_replaced_point(view, plan.put, replaced, cause, now)
-        for source in sources:
-            plan.put(volume_copies.settled(source))
-        for volume in volumes:
-            assert volume.move is not None, "it moves"
-            if source := volume_copies.settled_by_restore(view, volume, volume.move):
-                plan.put(source)
-            is_chosen = volume.move.snapshot or volume.move.source  # which ends a notice about an empty start
-            plan.put(with_left_on(arrived(volume, volume.move, now), () if is_chosen else left_on(volume)))
+        plan.puts.extend(with_left_on(arrived(v, move_of(v), now), left_on(v)) for v in volumes)
 
 
 def _enter_phase(plan: Plan, volumes: Sequence[Volume], phase: MovePhase) -> None:
-    for volume in volumes:
-        assert volume.move is not None, "it moves"
-        plan.put(replace(volume, move=replace(volume.move, phase=phase)))
+    plan.puts.extend(replace(volume, move=replace(move_of(volume), phase=phase)) for volume in volumes)
 
 
 # ------------------------------------------------------------------------------------------------ drained nodes

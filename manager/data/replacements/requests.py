@@ -7,7 +7,6 @@ from dataclasses import dataclass, replace
 from manager import query
 from manager.core.planner import Transaction
 from manager.core.state import View
-from manager.data.moves.swaps import give_up_if_stuck
 from manager.data.replacements import deliveries
 from manager.data.replacements.basis import read_basis, require_unchanged
 from manager.data.replacements.refreshes import hold_for_migration, pause_jobs, repeat_steps
@@ -15,10 +14,12 @@ from manager.data.replacements.states import (
     abandoned,
     is_intact,
     list_writers,
+    new_scratch,
     stopped_tasks,
     volumes_of_replacement,
     with_replacement,
 )
+from manager.data.replacements.swaps import give_up_if_stuck
 from manager.data.replacements.targets import choose_nodes, is_on_one_node
 from manager.data.restore_points.replaced import begin_replaced_point
 from manager.data.volumes import copies as volume_copies
@@ -139,8 +140,7 @@ def _begin(tx: Transaction, subject: Subject, request: ReplacementRequest) -> li
         name = scratch_name(volume.spec.name, request.id)
         if tx.view.by_name(Volume, name) or tx.view.services_with_volume(name):
             raise Conflict(f"volume {name} already exists")
-        spec = VolumeSpec(name=name, labels={**stack_labels(subject.stack), BACKUP_LABEL: "false"})
-        tx.put(Volume(id=tx.view.new_id(), spec=spec, node_id=node_id, is_scratch=True))
+        tx.put(new_scratch(tx.view, name, subject.stack, node_id))
         move = VolumeMove(to=node_id, group=volumes[0].id, since=tx.now).with_scratch(name, replacement)
         homed = replace(volume, node_id=volume.node_id or node_id, anywhere=False)
         started.append(replace(homed, move=move, trouble="", move_reason=None))

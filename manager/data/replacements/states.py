@@ -1,14 +1,15 @@
-"""The state machine of replacements, in which a client makes new data for the volumes of a service or a stack.
+"""The state machine of replacements, through which every restore, copy and load gives volumes new data.
 
-A replacement is a `volume copy` whose sources, the scratch volumes, have yet to be filled. Its volumes, which may be on
-several nodes, go through these states together:
+The new data is made in scratch volumes. In a load, a client fills them and commits. For a backup or another volume,
+the leader does both (`replacer`, `leader_steps`). The volumes, which may be on several nodes, go through these states
+together:
 
-    filling    only if it `fills_first`: the client fills the scratch volumes while the services run
+    filling    only if it `fills_first`: the scratch volumes are filled while the services run
     pausing    the services that use the databases stop, while those still answer them
     stopping   the services that write to the volumes stop
     open       unless it `fills_first`, the client's one-off jobs fill the scratch volumes; only they may mount the
                original ones
-    committed  the services have their new specs, and `volumes.swaps` or `deliveries` finishes without the client
+    committed  the services have their new specs, and `swaps` or `deliveries` finishes without the client
     abandoned  waits until the jobs have ended; then the services start on their unchanged data
 
 The client holds a lease until it commits. So if it is killed or cut off, the replacement is abandoned. So is one that
@@ -22,12 +23,16 @@ from manager.core.state import Changed, Key, Plan, View
 from manager.data.replacements import deliveries
 from manager.data.volumes import copies as volume_copies
 from manager.data.volumes.users import is_in_use, users
+from manager.mounts.volume_affinity import in_final_sync
 from manager.mounts.volume_generations import without_move
-from pyswarm.identity.stack_names import stack_of
+from pyswarm.docker.labels import BACKUP_LABEL
+from pyswarm.identity.stack_names import stack_labels, stack_of
 from pyswarm.identity.workloads import ONE_OFF, workload_of
 from pyswarm.objects import MovePhase, Node, Replacement, Service, Task, TaskState, Volume
+from pyswarm.objects.volume_operations import Load
 from pyswarm.rules.databases.database_remedies import can_pause
 from pyswarm.rules.tasks.states import holds_resources, is_job, live, lost
+from pyswarm.specs import VolumeSpec
 
 
 class Replacements:
@@ -83,11 +88,17 @@ def with_replacement(volumes: Iterable[Volume], replacement: Replacement) -> lis
     changed: list[Volume] = []
     for volume in volumes:
         assert volume.move is not None, "it is being replaced"
-        phase: MovePhase = "copied" if replacement.state in ("filling", "pausing") else "stopping"
-        if replacement.state == "abandoned":
-            phase = volume.move.phase  # a service that still runs is not stopped for nothing
+        phase: MovePhase = "stopping"
+        # A service that still runs is not stopped yet, and one that already waits for the new data goes on waiting.
+        if replacement.state in ("filling", "pausing", "abandoned"):
+            phase = volume.move.phase if in_final_sync(volume) else "copied"
         changed.append(replace(volume, move=replace(volume.move, phase=phase, replacement=replacement)))
     return changed
+
+
+def new_scratch(view: View, name: str, stack: str, node_id: str) -> Volume:
+    spec = VolumeSpec(name=name, labels={**stack_labels(stack), BACKUP_LABEL: "false"})
+    return Volume(id=view.new_id(), spec=spec, node_id=node_id, is_scratch=True)
 
 
 def is_intact(view: View, replacement: Replacement, volumes: Sequence[Volume]) -> bool:
@@ -130,7 +141,8 @@ def _advance(view: View, replacement: Replacement, now: float) -> Sequence[Volum
     """Return the replacement's volumes in their next state and the tasks that it stops, or nothing if it has to
     wait."""
     volumes = volumes_of_replacement(view, replacement.id)
-    if now >= replacement.expires_at or not is_intact(view, replacement, volumes):
+    has_client = volumes[0].operation == Load()  # `leader_steps` aborts the others, and says why
+    if has_client and (now >= replacement.expires_at or not is_intact(view, replacement, volumes)):
         return with_replacement(volumes, abandoned(replacement))
     if any(_runs(view, id) for id in replacement.held_services):
         return ()

@@ -4,8 +4,8 @@ from collections.abc import Sequence
 
 from manager import query
 from manager.core.state import View, named_volumes
-from manager.data.requests.changes import eligible_nodes
 from manager.data.volumes.groups import staged_group
+from manager.data.volumes.users import eligible_nodes
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict
 from pyswarm.objects import Volume

@@ -19,7 +19,7 @@ from manager.data.replicas.replication import snapshot_time, specs_with_volume
 from manager.data.volumes.groups import consistency_group, has_lost_home
 from manager.data.volumes.users import eligible_targets, is_data_missing, users
 from manager.mounts.volume_affinity import awaits_disk_check
-from manager.mounts.volume_generations import copy_on, is_swapping, with_home, without_move
+from manager.mounts.volume_generations import copy_on, with_home, without_move
 from pyswarm.objects import Node, NodeState, OtherData, Service, Task, Volume, VolumeCopy
 from pyswarm.rules.tasks.states import lost, running
 from pyswarm.rules.volumes.volume_groups import unfenced
@@ -166,8 +166,7 @@ def _fenced_by(view: View, group: Sequence[Volume], volume: Volume) -> bool:
 
 def _is_uncertain(view: View, volume: Volume) -> bool:
     """Return whether a recorded replica may be gone: its disk is unchecked, or new data is about to replace it."""
-    is_restoring = volume.move is not None and is_swapping(volume) and view.is_ready(volume.move.to)
-    return is_restoring or is_committed(volume) or awaits_disk_check(view, volume)
+    return is_committed(volume) or awaits_disk_check(view, volume)
 
 
 def _failover_target(view: View, volumes: Sequence[Volume]) -> Node | None:

@@ -7,11 +7,12 @@ from manager import query
 from manager.core.planner import Transaction
 from manager.core.state import View
 from manager.data.moves.moves import with_new_move
-from manager.data.moves.restore_members import first_home, members_to_restore
-from manager.data.moves.restore_sources import source_named, sources
+from manager.data.replacements.restore_sources import source_named, sources
+from manager.data.requests.restore_members import first_home, members_to_restore
 from manager.data.volumes.groups import staged_group
 from manager.data.volumes.operations import admit_operation, cancel_operations, refuse_if_committed
 from manager.data.volumes.users import (
+    eligible_nodes,
     is_data_missing,
     is_disk_awaited,
     move_group,
@@ -316,10 +317,6 @@ def _refuse_split(view: View, volume: Volume, restored: Sequence[Volume], hostna
                 hostname,
             )
         )
-
-
-def eligible_nodes(view: View, volumes: Sequence[Volume]) -> list[Node]:
-    return [node for node in view.nodes() if not stranded_service(view, volumes, node)]
 
 
 def _no_backup(volume: Volume) -> Conflict:

@@ -5,8 +5,8 @@ from functools import cache
 
 from manager.core.state import View
 from manager.data.replicas.replication import replica_shortfall
-from manager.data.requests.changes import eligible_nodes
 from manager.data.volumes.groups import staged_group
+from manager.data.volumes.users import eligible_nodes
 from manager.mounts.backup_series import destination_of
 from manager.mounts.volume_affinity import is_unbound, spread_out, waiting_for_volume, writers
 from manager.scheduler.filters import node_reason

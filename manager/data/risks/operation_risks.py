@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from manager.core.staged import Staged
 from manager.core.state import View
-from manager.data.moves.restore_sources import source_of
+from manager.data.replacements.restore_sources import source_of
 from manager.data.volumes.groups import restore_group, staged_group
 from manager.data.volumes.users import is_data_missing, is_disk_awaited
 from manager.mounts.backup_series import destination_of

@@ -8,13 +8,17 @@ from dataclasses import dataclass
 from typing import Literal
 
 from pyswarm.objects import Volume
+from pyswarm.plumbing.concurrency import within
 from pyswarm.rules.volumes.volume_titles import mention_name
 from pyswarm.status.phrases import phrase
+
+REPOSITORY_WAIT = 30.0
+"""Seconds that a restore waits for the work that holds its repository."""
 
 
 @dataclass(frozen=True, slots=True)
 class Holder:
-    work: Literal["backup", "restore", "verification", "pruning", "replication"]
+    work: Literal["backup", "verification", "pruning", "replication"]
     volume: Volume | None = None
     """None for work on images."""
 
@@ -71,6 +75,13 @@ class Locks:
             yield
         finally:
             self._sharers[repository] -= 1
+
+    @asynccontextmanager
+    async def read(self, repository: str) -> AsyncGenerator[None]:
+        """Share a repository for a restore, which goes ahead anyway after `REPOSITORY_WAIT`."""
+        async with AsyncExitStack() as stack:
+            await within(REPOSITORY_WAIT, stack.enter_async_context(self.share(repository)))
+            yield
 
     def is_shared(self, repository: str) -> bool:
         return self._sharers[repository] > 0

@@ -280,26 +280,26 @@ class Copy:
         """Make the target node delete the incoming copy of the volume. A replica that it completed earlier is kept."""
         await ask_node(self._broker, self._target, DiscardVolume(name=self.name))
 
-    async def restore(self, request: BackUpVolume, snapshot: str, number: str) -> str:
-        """Make the target node download a backup that `request` made, and return the backup's series id.
 
-        A series id distinguishes one volume's backups from those of an earlier volume with the same name.
-        """
-        restored = await ask_node(
-            self._broker,
-            self._target,
-            RestoreVolume(
-                name=self.name,
-                to=request.to,
-                secret=request.secret,
-                snapshot=snapshot,
-                number=number,
-                series=request.series,
-                stack=request.stack,
-                source="" if request.name == self.name else request.name,
-            ),
-        )
-        return restored["series"]
+async def download_backup(
+    broker: LogBroker, node_id: str, scratch: str, backup: BackUpVolume, backup_id: str
+) -> str:
+    """Fill a scratch volume with a backup that the command `backup` made, and return its series.
+
+    The node does not download it again for a repeated request."""
+    request = RestoreVolume(
+        name=scratch,
+        to=backup.to,
+        secret=backup.secret,
+        snapshot=backup_id,
+        number=backup_id,
+        series=backup.series,
+        stack=backup.stack,
+        source=backup.name,
+    )
+    restored = await ask_node(broker, node_id, request)
+    await ask_node(broker, node_id, SettleVolume(name=scratch))
+    return restored["series"]
 
 
 async def ask_node[Answer](broker: LogBroker, node: str, request: NodeRequest[Answer]) -> Answer:

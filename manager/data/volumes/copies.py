@@ -1,6 +1,6 @@
 """The rules for copying one volume's data into another, on the node that has both.
 
-Such a copy is a move whose data comes from `VolumeMove.source`. See `manager.data.moves.moves`."""
+`manager.data.replacements` carries the copy out."""
 
 import posixpath
 from collections.abc import Iterator, Sequence
@@ -14,7 +14,7 @@ from pyswarm.docker.labels import KEPT_OF
 from pyswarm.identity.mentions import mention
 from pyswarm.objects import SLOT_OF_LABEL, Service, Task, Volume, VolumeMove
 from pyswarm.objects.anonymous_volumes import clean_path
-from pyswarm.objects.volume_operations import Copy
+from pyswarm.objects.volume_operations import Copy, Restore
 from pyswarm.objects.volumes import writes_to
 from pyswarm.rules.backups.reference import BackupReference
 from pyswarm.rules.tasks.states import holds_resources
@@ -93,15 +93,21 @@ def started_together(copies: Sequence[tuple[Volume, Volume]], now: float) -> Ite
         yield replace(target, node_id=node_id, anywhere=False, move=move, trouble="", move_reason=None)
 
 
-def failure(view: View, move: VolumeMove) -> str:
-    """Return why a copy in progress cannot continue, or ""."""
-    source = view.by_name(Volume, move.source)
+def awaits_source(view: View, target: Volume) -> bool:
+    """Return whether the volume is to get a copy of one that is still moving, or is still written to."""
+    source = view.by_name(Volume, copy.source) if isinstance(copy := target.operation, Copy) else None
+    return source is not None and bool(source.move or writing_tasks(view, source))
+
+
+def failure(view: View, name: str, node_id: str) -> str:
+    """Return why the volume `name` can no longer be copied on this node, or ""."""
+    source = view.by_name(Volume, name)
     if source is None:
-        return phrase("volume {} was removed", move.source)
-    if (source.move.to if source.move else source.node_id) != move.to:
+        return phrase("volume {} was removed", name)
+    if (source.move.to if source.move else source.node_id) != node_id:
         if cause := move_failure(source):
             return quote(cause)
-        return phrase("{} did not reach node {}", mention_name(source), view.hostname(move.to))
+        return phrase("{} did not reach node {}", mention_name(source), view.hostname(node_id))
     return source_obstacle(view, source)
 
 
@@ -110,13 +116,20 @@ def settled(source: Volume) -> Volume:
     return replace(source, uses=tuple(replace(use, left=None, settled=True) for use in source.uses))
 
 
-def settled_by_restore(view: View, target: Volume, move: VolumeMove) -> Volume | None:
-    """Return the source of a finished `restore --from-volume`, if that has brought left data to its service."""
-    source = view.by_name(Volume, BackupReference.parse(move.snapshot).volume)
-    if source is None or source.move is not None:
-        return None
-    successors = {use.left.argument("heir") for use in source.uses if use.left}
-    return None if successors.isdisjoint(writing_services(view, target)) else settled(source)
+def settled_source(view: View, target: Volume) -> Volume | None:
+    """Return the source of the volume's finished copy, or of a restore that has brought left data to its service."""
+    match target.operation:
+        case Copy(name):
+            source = view.by_name(Volume, name)
+            return source and settled(source)
+        case Restore(reference=reference):
+            source = view.by_name(Volume, BackupReference.parse(reference).volume)
+            if source is None or source.move is not None:
+                return None
+            successors = {use.left.argument("heir") for use in source.uses if use.left}
+            return None if successors.isdisjoint(writing_services(view, target)) else settled(source)
+        case _:
+            return None
 
 
 def mounted_part(view: View, name: str) -> str:
@@ -133,11 +146,9 @@ def _mounts(view: View, name: str) -> list[Mount]:
     ]
 
 
-def node_command(view: View, target: Volume, move: VolumeMove) -> CloneVolume:
+def clone_command(view: View, target: Volume, source_name: str, scratch: str) -> CloneVolume:
     """Return the command that copies what services wrote in the source to where they look in the target."""
-    if move.replacement:
-        return CloneVolume(name=target.spec.name, source=move.source, link=True)
-    source = view.by_name(Volume, move.source)
+    source = view.by_name(Volume, source_name)
     if source is not None and not source.uses:  # a kept volume has the layout of its original
         source = view.by_name(Volume, source.spec.labels.get(KEPT_OF, ""))
     name = target.spec.labels.get(SLOT_OF_LABEL, target.spec.name)
@@ -147,6 +158,4 @@ def node_command(view: View, target: Volume, move: VolumeMove) -> CloneVolume:
         subpath = source_subpath = (
             "/"  # without their record, shipped files would count as a container's changes
         )
-    return CloneVolume(
-        name=target.spec.name, subpath=subpath, source=move.source, source_subpath=source_subpath
-    )
+    return CloneVolume(name=scratch, subpath=subpath, source=source_name, source_subpath=source_subpath)

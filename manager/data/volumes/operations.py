@@ -4,10 +4,10 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from manager.core.planner import Transaction
-from manager.mounts.volume_generations import is_swapping, without_move
+from manager.mounts.volume_generations import without_move
 from pyswarm.errors import Conflict
 from pyswarm.identity.mentions import mention
-from pyswarm.objects import Volume
+from pyswarm.objects import Reason, Volume, VolumeMove
 from pyswarm.objects.volume_operations import Copy, Load, Move, Operation, Restore
 from pyswarm.rules.tasks.states import lost
 from pyswarm.rules.volumes.volume_state import is_committed
@@ -21,6 +21,15 @@ _DOING: dict[type[Operation], str] = {
     Copy: "being replaced by a copy",
     Load: "getting new data",
 }
+
+
+def move_of(volume: Volume) -> VolumeMove:
+    assert volume.move is not None, "an operation runs on it"
+    return volume.move
+
+
+def failure_of(volume: Volume, detail: str) -> Reason:
+    return reason(Code.MOVE_FAILED, volume=mention(volume), detail=detail)
 
 
 def admit_operation(tx: Transaction, group: Iterable[Volume], wanted: type[Operation]) -> None:
@@ -62,14 +71,6 @@ def cancel_operations(tx: Transaction, group: Iterable[Volume]) -> None:
                     _DOING[Load],
                 )
             )
-        if len(cancelled) > 1 and is_swapping(volume) and tx.view.is_ready(move.to):
-            raise Conflict(
-                phrase(
-                    "volume {} is {}, and a part of its group may have the new data already: wait for that to finish",
-                    mention(volume),
-                    _DOING[type(move.operation)],
-                )
-            )
         stopped = without_move(volume)
         match move.operation:
             case Move():
@@ -78,6 +79,5 @@ def cancel_operations(tx: Transaction, group: Iterable[Volume]) -> None:
             case Restore():
                 failure = reason(Code.RESTORE_CANCELLED)
             case Copy() | Load():
-                detail = phrase("`volume update` cancelled the copy")
-                failure = reason(Code.MOVE_FAILED, volume=mention(volume), detail=detail)
+                failure = failure_of(volume, phrase("`volume update` cancelled the copy"))
         tx.put(with_move_failure(replace(stopped, stranded=False), failure, tx.now))

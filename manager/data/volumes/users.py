@@ -116,6 +116,10 @@ def is_disk_awaited(view: View, volume: Volume) -> bool:
     return any(volume.spec.name in wait.argument("volumes").split() for wait in waits)
 
 
+def eligible_nodes(view: View, volumes: Sequence[Volume]) -> list[Node]:
+    return [node for node in view.nodes() if not stranded_service(view, volumes, node)]
+
+
 def eligible_targets(
     view: View, volumes: Sequence[Volume], arriving: Mapping[str, Sequence[Task]] | None = None
 ) -> list[Node]:

@@ -1,7 +1,7 @@
 """The Control methods that plan a stack's restore, and download what it needs. A replacement then commits it."""
 
 from collections.abc import AsyncGenerator
-from contextlib import AsyncExitStack, suppress
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 
@@ -13,11 +13,10 @@ from manager.core.factory import ObjectFactory
 from manager.core.planner import Transaction
 from manager.core.writes import dry_run, when_free
 from manager.data.backups.catalog import RestorePointCatalog
-from manager.data.moves.mover import REPOSITORY_WAIT
 from manager.data.replacements.basis import read_basis
 from manager.data.restore_points.recording import find_backed_up_volume
 from manager.data.transfers.locks import Locks
-from manager.data.transfers.transfer import Copy, ask_node, backup_of
+from manager.data.transfers.transfer import ask_node, backup_of, download_backup
 from manager.images.inventory import Inventory
 from manager.releases.restores import definition as restores
 from manager.releases.restores.images import fetch_images
@@ -31,7 +30,7 @@ from pyswarm.api import (
     RestorePlan,
     RestorePointsRequest,
 )
-from pyswarm.api.node_commands import BackUpVolume, SettleVolume, TransferProgress
+from pyswarm.api.node_commands import BackUpVolume, TransferProgress
 from pyswarm.errors import Invalid, NoSuchObject, PermissionDenied, PyswarmError, reworded
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Volume
@@ -117,12 +116,8 @@ class RestoreService:
         return backup_of(view, source, self.factory.unseal), scratch
 
     async def _fill(self, scratch: Volume, backup: BackUpVolume, snapshot: str) -> None:
-        """Download a backup. The node renames it into place, and does not download it again for a repeated request."""
-        name, node_id = scratch.spec.name, scratch.node_id
-        async with AsyncExitStack() as stack:
-            await within(REPOSITORY_WAIT, stack.enter_async_context(self.locks.share(backup.to)))
-            await Copy(self.broker, name, node_id, node_id).restore(backup, snapshot, snapshot)
-        await ask_node(self.broker, node_id, SettleVolume(name=name))
+        async with self.locks.read(backup.to):
+            await download_backup(self.broker, scratch.node_id, scratch.spec.name, backup, snapshot)
 
     async def _fetch_images(self, code: RestoredCode, peer: Peer, *, dry_run: bool) -> set[str]:
         """Bring back the images that no node or registry has, and return them. Raises Invalid if one has no backup."""

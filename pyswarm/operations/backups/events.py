@@ -59,7 +59,7 @@ class BackupChosen:
 class RestorePhase:
     volume: Volume
     phase: str
-    """See `VolumeMove.phase`."""
+    """See `VolumeMove.step`."""
 
 
 @dataclass(frozen=True, slots=True)

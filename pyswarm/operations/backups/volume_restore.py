@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from pyswarm.api.node_commands import Backup, ListBackups
 from pyswarm.errors import Conflict, NotFound, PyswarmError
 from pyswarm.objects import Reason, Volume
+from pyswarm.objects.volume_operations import Restore
 from pyswarm.operations.backups import events
 from pyswarm.operations.backups.events import OnEvent
 from pyswarm.operations.backups.progress import follow_group
@@ -21,8 +22,8 @@ from pyswarm.rules.backups.reference import LATEST, BackupReference, restore_com
 from pyswarm.rules.backups.series import is_copy, same_writer
 from pyswarm.rules.volumes.backup_rules import (
     choose_backup,
-    choose_group,
 )
+from pyswarm.rules.volumes.generations import generation_of
 from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.transport.consent import Consent
 lazy from pyswarm.client import Client
@@ -97,7 +98,7 @@ async def restore_volume(
     group = [v for v in volumes if v.id != started.id and v.move is not None and v.move.group == started.id]
     for other in group:
         on_event(events.AlsoRestoring(other))
-    if chosen := await _chosen_backup(client, started, group, volumes):
+    if chosen := await _find_chosen(client, started, volumes):
         on_event(chosen)
         if not only and (notice := _find_missed_members(started, group, chosen.backup)):
             on_event(notice)
@@ -107,7 +108,7 @@ async def restore_volume(
             async with run_concurrently(follow_group(client, [started, *group], on_event)):
                 await arrived(client, started, lambda phase: on_event(events.RestorePhase(started, phase)))
         except Conflict as error:
-            if chosen is None:
+            if chosen is None and not _restore_of(started).expected_time:  # it may have no backup at all
                 raise
             remedy = older_backup_remedy(
                 started, node, only=only, source=BackupReference.parse(backup).volume
@@ -123,8 +124,8 @@ async def restore_volume(
 async def start_restore(
     client: Client, volume: Volume, backup: str, node: str, *, only: bool = False
 ) -> Volume:
-    """Look the backup up, and ask the leader to restore it with the group that it has recorded."""
-    expected = await _find_backup(client, volume, backup, node)
+    """Ask the leader to restore a backup. It judges the risks by the time and group of the one that is expected."""
+    expected = await _find_expected(client, volume, backup, node)
     backup_time, backup_group = (expected["time"], expected.get("group", ())) if expected else (0.0, ())
     return await client.restore(
         volume, backup, node, only=only, backup_time=backup_time, backup_group=backup_group
@@ -145,7 +146,7 @@ def _find_missed_members(restoring: Volume, others: Sequence[Volume], backup: Ba
     """Return a warning if the restore lacks members of the backup's group of which the leader has not heard.
 
     That happens if the first listing has failed, or if a newer, incomplete backup had a smaller group."""
-    reported = restoring.move.backup_group if restoring.move else ()
+    reported = _restore_of(restoring).expected_group
     restored = map(_source_name, [restoring, *others])
     names = set(backup.get("group", ())).difference(reported, restored)
     if not names:
@@ -157,7 +158,7 @@ def _find_missed_members(restoring: Volume, others: Sequence[Volume], backup: Ba
     )
 
 
-async def _find_backup(client: Client, volume: Volume, backup: str, node: str) -> Backup | None:
+async def _find_expected(client: Client, volume: Volume, backup: str, node: str) -> Backup | None:
     """Return the backup, whose time and group the leader cannot know. Returns None if it cannot be looked up, because
     the restore reports its own errors."""
     with suppress(PyswarmError, TimeoutError):
@@ -169,26 +170,28 @@ async def _find_backup(client: Client, volume: Volume, backup: str, node: str) -
     return None
 
 
-async def _chosen_backup(
-    client: Client, restoring: Volume, others: Sequence[Volume], volumes: Sequence[Volume]
+async def _find_chosen(
+    client: Client, restoring: Volume, volumes: Sequence[Volume]
 ) -> events.BackupChosen | None:
-    """Return the backup that a restore uses, by the same rule as on the leader. Returns None if the backups cannot be
-    listed, because the restore reports its own errors."""
-    move = restoring.move
-    if move is None:
-        return None
-    source = _source_name(restoring)
-    series = next((v.backups.series or v.id for v in volumes if v.spec.name == source), "")
+    """Return the backup that the leader has chosen, or None if that is not known in time."""
+    source, node_id = _source_name(restoring), restoring.move.to if restoring.move else ""
+    shown = next((display_name(v) for v in volumes if v.spec.name == source), source)
     with suppress(PyswarmError, TimeoutError):
         async with asyncio.timeout(LIST_TIMEOUT):
-            backups = {
-                name: await node_client.ask(client, ListBackups(name=name), node=move.to)
-                for name in sorted({source, *map(_source_name, others)})
-            }
-        backup = choose_group(backups, source, move.snapshot, series)[source]
-        shown = next((display_name(v) for v in volumes if v.spec.name == source), source)
-        return events.BackupChosen(backup, shown)
+            backups = await node_client.ask(client, ListBackups(name=source), node=node_id)
+            chosen_id = await _await_choice(client, restoring) if backups else None
+        return next((events.BackupChosen(b, shown) for b in backups if b["id"] == chosen_id), None)
     return None
+
+
+async def _await_choice(client: Client, restoring: Volume) -> str | None:
+    while True:
+        current = await client.get(Volume, restoring.id)
+        if not isinstance(restore := current.operation, Restore):
+            return generation_of(current).source if current.generation != restoring.generation else None
+        if restore.backup_id:
+            return restore.backup_id
+        await client.wait_for_change(("type", "volume"))
 
 
 def _source_name(volume: Volume) -> str:
@@ -197,4 +200,9 @@ def _source_name(volume: Volume) -> str:
 
 
 def _reference_of(volume: Volume) -> BackupReference:
-    return BackupReference.parse(volume.move.snapshot if volume.move else "")
+    return BackupReference.parse(_restore_of(volume).reference)
+
+
+def _restore_of(volume: Volume) -> Restore:
+    """A restore that has failed at once is in no record."""
+    return volume.operation if isinstance(volume.operation, Restore) else Restore(reference=LATEST)

@@ -121,10 +121,12 @@ async def arrived(client: Client, volume: Volume, say: Callable[[str], object] =
 
     advice = f"the managers continue without this command, see `pyswarm why {volume.spec.name}`"
     while current.move is not None and current.move.since == requested.since:
-        report(current.move.phase)
+        report(current.move.step)
         await client.wait_for_change(("type", "volume"))
         current = await outlast_outages(client, lambda: client.get(Volume, volume.id), report, advice=advice)
-    if current.trouble or current.move is not None or current.node_id != requested.to or current.started_from:
+    is_elsewhere = current.node_id != requested.to or current.started_from
+    has_old_data = volume.gets_new_data and current.generation == volume.generation
+    if current.trouble or current.move is not None or is_elsewhere or has_old_data:
         why = f"another change to the volume interrupted it; see `pyswarm why {current.spec.name}`"
         if failure := move_failure(current):
             is_own = failure.argument("volume") == current.spec.name

@@ -58,7 +58,7 @@ def held_volumes(
                 home_lost=not is_home,
                 moving=move is not None or (is_home and volume.spec.name in leaving and not failed),
                 move_to=others.get(move.to, "") if move else "",
-                move_phase=move.phase if move else "",
+                move_phase=move.step if move else "",
                 move_error=volume.trouble if failed else "",
                 staying_tasks=_staying_tasks(node, volume, tasks) if failed else (),
             )

@@ -39,6 +39,7 @@ from tests.sim.stacks.storage import Storage
 from tests.unit.leader import FACTS
 
 WORKERS = (
+    "replacements",
     "volume moves",
     "disk check",
     "volume removals",

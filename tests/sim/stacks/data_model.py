@@ -87,7 +87,8 @@ class DataModel:
                 yield "migrations", f"two migrations run at once {nodes}", pair
 
     def check_commit(self, before: World, after: World) -> None:
-        sources = {volume.move.source for volume in before.volumes.values() if volume.move}
+        moves = [volume.move for volume in before.volumes.values() if volume.move]
+        sources = {name for move in moves for name in (move.source, move.copied_from)}
         for id, old in before.volumes.items():
             name, new = old.spec.name, after.volumes.get(id)
             if new is None:

@@ -14,9 +14,9 @@ from cli import interrupts
 from cli.compose.run import Foreground
 from manager import query
 from manager.auth import permissions, rbac
-from manager.data.moves.restore_members import members_to_restore
 from manager.data.replicas import failover as volume_failover
 from manager.data.requests import changes as volume_changes
+from manager.data.requests.restore_members import members_to_restore
 from manager.data.restore_points import checkpoints, expiry, replaced
 from manager.data.risks import operation_risks as volume_risks
 from manager.data.risks import password_risks

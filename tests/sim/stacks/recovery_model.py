@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 from pyswarm.docker.labels import KEPT_CAUSE, KEPT_OF
 from pyswarm.objects import NodeState, RestorePoint, StackRevision, Volume
+from pyswarm.objects.volume_operations import Load
 from pyswarm.specs import STACK_LABEL
 from tests.sim.invariants import World
 from tests.sim.stacks.cluster import StackCluster
@@ -163,9 +164,9 @@ def _read_code(world: World) -> Code:
 
 def _list_switching(world: World) -> dict[str, str]:
     return {
-        volume.spec.name: volume.move.source
+        volume.spec.name: volume.move.scratch
         for volume in world.volumes.values()
-        if volume.replacement
+        if volume.operation == Load()
         and volume.replacement.state == "committed"
         and volume.spec.labels[STACK_LABEL] == STACK
     }

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 
 from pyswarm.objects import Task, TaskState, Volume
+from pyswarm.objects.volume_operations import Restore
 from pyswarm.specs import STACK_LABEL
 from tests.sim.invariants import (
     COMPOSE_STYLE_LABEL,
@@ -130,7 +131,7 @@ class ReplicaData:
     def _check_new_home(self, old: Volume, new: Volume | None, before: World, after: World) -> None:
         """Only one of several replicas gives up its data, and only if that is on a lost node."""
         name = old.spec.name
-        if old.move is not None and old.move.snapshot:  # a user has asked for a backup's data
+        if isinstance(old.operation, Restore):  # a user has asked for a backup's data
             self._promised.pop(_owner(old), None)
             return
         moved = new is not None and old.move is not None and old.move.to == new.node_id

@@ -6,13 +6,14 @@ from dataclasses import replace
 import pytest
 
 from manager.data.backups.verifier import verification_time
-from manager.data.moves.mover import record_move
+from manager.data.transfers.steps import record_moves
 from node_admin.backups import recovery
 from pyswarm.api.node_commands import ListBackups
 from pyswarm.client import Client
 from pyswarm.errors import Conflict
 from pyswarm.objects import (
     Cluster,
+    Generation,
     Node,
     NodeState,
     NodeStatus,
@@ -46,7 +47,7 @@ def test_the_newest_backup_is_verified_after_it_fails_to_restore(snapshot, due):
 
     def fail(tx):
         tx.put(volume)
-        record_move(tx, volume, replace(move, error="damaged"))
+        record_moves(tx, [volume], [replace(move, error="damaged")])
 
     stage._change(fail)
     assert (verification_time(stage.view.get(Volume, "rows"), SETTINGS) <= later) == due
@@ -63,15 +64,16 @@ def swarm(tmp_path):
         yield swarm
 
 
-def end_restore(swarm, trouble):
+def end_restore(swarm, trouble, generation=None):
     swarm.wait_for(lambda view: view.get(Volume, "rows").move)
-    swarm.note(ROWS, move=None, trouble=trouble)
+    swarm.note(ROWS, move=None, trouble=trouble, generation=generation)
 
 
-async def test_a_failed_volume_restore_points_to_older_backups(swarm):
+@pytest.mark.parametrize("trouble", ["damaged", ""], ids=["failed", "given up by a leader of 0.10.0"])
+async def test_a_failed_volume_restore_points_to_older_backups(swarm, trouble):
     async with Client.local(swarm.run_dir / "pyswarm.sock") as client:
         with pytest.raises(Conflict, match="`pyswarm volume restore --snapshot ID rows`"):
-            await restore_volume(client, ROWS, lambda _: swarm.note(ROWS, move=None, trouble="damaged"))
+            await asyncio.gather(restore_volume(client, ROWS), asyncio.to_thread(end_restore, swarm, trouble))
 
 
 @pytest.mark.parametrize("trouble", ["", "damaged"])
@@ -79,6 +81,8 @@ async def test_a_recovery_names_older_backups_after_a_failure_and_newer_ones_oth
     plan, events = recovery.VolumeRecovery(needed={"rows": ROWS}), []
     async with Client.local(swarm.run_dir / "pyswarm.sock") as client:
         downloads = recovery.Downloads(client, None, lambda _: None, events.append)
-        await asyncio.gather(downloads.fetch(plan, [[ROWS]]), asyncio.to_thread(end_restore, swarm, trouble))
+        generation = None if trouble else Generation(id="restored")
+        ending = asyncio.to_thread(end_restore, swarm, trouble, generation)
+        await asyncio.gather(downloads.fetch(plan, [[ROWS]]), ending)
     assert ("perhaps in a rehearsal" in str(events)) == (not trouble)
     assert (f"--node {NODE} --snapshot ID rows`" in str(plan.lost)) == bool(trouble)

@@ -11,6 +11,7 @@ from pyswarm.client import Client
 from pyswarm.errors import Conflict
 from pyswarm.identity.one_off import ONE_OFF_LABEL
 from pyswarm.objects import Service, Volume, VolumeMove
+from pyswarm.objects.volume_operations import Copy
 from pyswarm.operations.backups.serving import wait_until_serving
 from pyswarm.operations.volumes.replacing import ReplacementPlan, replace_data
 from pyswarm.plumbing.clock import SystemClock
@@ -28,6 +29,8 @@ def shop(swarm, project):
 def swap(tx):
     """Play the node that swaps the data and keeps the old. Returns whether it was its turn."""
     volume = tx.view.by_name(Volume, "shop_data")
+    if isinstance(volume.operation, Copy) and not volume.move.is_filled:
+        tx.put(replace(volume, move=replace(volume.move, is_filled=True)))
     if volume.move is None or volume.move.phase != "finishing":
         return False
     kept = kept_volume("kept", volume, "shop_data.kept-1", volume.node_id, "replaced")

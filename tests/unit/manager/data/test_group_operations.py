@@ -93,9 +93,9 @@ def test_naming_the_home_node_cancels_the_whole_move(command: str) -> None:
 def test_a_restore_is_cancelled_for_all_members_or_none() -> None:
     stage = database("freeze", "restore data", "bind wal n1")
     assert all(volume.move is None and "cancelled" in volume.trouble for volume in members(stage))
-    stage.do("restore data")
-    stage._put(*(replace(v, move=replace(v.move, phase="finishing")) for v in members(stage)))
-    with pytest.raises(Conflict, match="may have the new data already"):
+    stage.do("scale db 0", "thaw", "tick 5s", "freeze", "restore data")
+    stage._put(*(replace(v, move=replace(v.move, is_filled=True)) for v in members(stage)))
+    with pytest.raises(Conflict, match="is switching to its new data"):
         stage.do("bind wal n1")
 
 

@@ -13,7 +13,7 @@ from manager.core.factory import ObjectFactory
 from manager.core.staged import Staged
 from manager.data.requests.copy_requests import copy_volume
 from manager.data.risks.mount_risks import find_left_data
-from manager.data.volumes.copies import node_command
+from manager.data.volumes.copies import clone_command
 from manager.dispatcher.records import report
 from manager.nodes.changes import volumes_held_by
 from manager.notifications import problems
@@ -261,7 +261,5 @@ def test_a_copy_between_project_volumes_includes_the_record_of_shipped_files():
     shop = Shop(service(old))
     shop.deploy(service(new))
     shop._put(replace(shop.view.service_named("db"), spec=service(replace(new, project_path="./new"))))
-    clone = node_command(
-        shop.view, query.find(shop.view, "volume", "new"), VolumeMove(to="", group="", source="old")
-    )
+    clone = clone_command(shop.view, query.find(shop.view, "volume", "new"), "old", "scratch")
     assert (clone.source_subpath, clone.subpath) == ("/", "/")

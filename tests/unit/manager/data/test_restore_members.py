@@ -4,9 +4,9 @@ from dataclasses import replace
 
 import pytest
 
-from manager.data.moves.restore_members import group_to_record
 from manager.data.requests.changes import restore_volume
 from manager.data.requests.copy_requests import copy_volume
+from manager.data.requests.restore_members import group_to_record
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.objects import Volume
 from pyswarm.specs import STACK_LABEL, BackupSpec, VolumeSpec

@@ -314,8 +314,10 @@ def test_a_late_nodes_data_is_offered_even_if_the_volume_was_recovered_without_i
 
 
 def test_a_restore_that_is_aborted_at_its_end_has_the_disk_checked():
-    stage = Stage(*REPLICATED, "scale db 0", "tick 5s", "freeze", "restore data", "tick 1s", "bind data n1")
-    assert record(stage).unchecked_nodes == ("n1",)
+    stage = Stage(*REPLICATED, "scale db 0", "tick 5s", "freeze", "restore data")
+    stage._put(replace(record(stage), move=replace(record(stage).move, is_filled=True)))
+    stage.do("down n1")
+    assert record(stage).unchecked_nodes == ("n1",) and record(stage).trouble
     volume = with_disks(stage.view, record(stage), {"n1": RESTORED}, stage.now)
     assert (generation_of(volume).id, volume.copies) == ("new", ())
 

@@ -12,16 +12,15 @@ from manager.core.broker import LogBroker
 from manager.core.controller import Controller
 from manager.core.state import Changed, State
 from manager.data.backups.scheduler import BackupScheduler
-from manager.data.moves.mover import REPOSITORY_WAIT, VolumeMover
+from manager.data.moves.mover import VolumeMover
 from manager.data.replicas.replicator import VolumeReplicator
 from manager.data.transfers.locks import Holder, Locks, Waiting
 from manager.data.transfers.transfer import Copy
 from manager.data.transfers.work import MAX_CONCURRENT, wait_for_reconnects
 from pyswarm.api import AnswerMessage, Demand, NodeReply
-from pyswarm.api.node_commands import BackUpVolume, MakeSpace, MeasureVolume, NodeRequest, read
+from pyswarm.api.node_commands import BackUpVolume, MakeSpace, MeasureVolume, read
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import (
-    Cluster,
     Meta,
     MovePhase,
     Node,
@@ -31,12 +30,11 @@ from pyswarm.objects import (
     Secret,
     Volume,
     VolumeBackups,
-    VolumeCopy,
     VolumeMove,
 )
 from pyswarm.plumbing.clock import RandomIds, SystemClock
 from pyswarm.plumbing.concurrency import run_concurrently
-from pyswarm.specs import STACK_LABEL, BackupSpec, ClusterSpec, DataBackupSpec, SecretSpec, VolumeSpec
+from pyswarm.specs import STACK_LABEL, BackupSpec, SecretSpec, VolumeSpec
 from tests.golden.stage import Stage
 from tests.memory_store import MemoryStore
 
@@ -292,34 +290,15 @@ async def test_a_requested_backup_names_what_it_waits_for_and_is_marked(monkeypa
     ]
     upload = locks.share("/backups") if uploads_image else nullcontext()
     async with asyncio.timeout(5), upload, run_concurrently(controller.run(), scheduler.run()):
-        async with locks.hold(["/backups"], Holder("restore", Volume(id="w", spec=VolumeSpec(name="mail")))):
+        async with locks.hold(
+            ["/backups"], Holder("verification", Volume(id="w", spec=VolumeSpec(name="mail")))
+        ):
             await controller.submit(lambda tx: [tx.put(obj) for obj in objects])
             await asyncio.sleep(1)
             holder = waiting["data"]()
-            assert holder.describe() == "the restore of volume mail"
+            assert holder.describe() == "the verification of volume mail"
         request = await sent.get()
         assert (request.requested, request.keep, waiting) == (True, keep, {})
-
-
-async def test_a_restore_waits_for_no_backup_once_its_services_are_stopped(monkeypatch):
-    ids, clock, locks, begun = RandomIds(), SystemClock(), Locks(), asyncio.Event()
-    controller = Controller(MemoryStore(), State(ids), (), clock)
-    mover = VolumeMover(controller, LogBroker(ids), clock, ids, locks, bytes)
-
-    async def restore(*_):
-        begun.set()
-        await asyncio.Event().wait()
-
-    monkeypatch.setattr(Copy, "restore", restore)
-    spec = VolumeSpec(name="data", backup=BackupSpec(to="/backups", secret="key"))
-    move = VolumeMove(to="n1", group="v", phase="finishing", snapshot="latest", backup="1")
-    objects = [
-        Secret(id="s", spec=SecretSpec(name="key")),
-        Volume(id="v", spec=spec, node_id="n1", move=move),
-    ]
-    async with locks.hold(["/backups"], Holder("backup")), run_concurrently(controller.run(), mover.run()):
-        await controller.submit(lambda tx: [tx.put(obj) for obj in objects])
-        assert await asyncio.wait_for(begun.wait(), REPOSITORY_WAIT / 2)
 
 
 async def test_backups_continue_after_a_move_interrupted_one(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -445,80 +424,6 @@ async def test_a_pass_that_starts_over_has_its_own_number(monkeypatch: pytest.Mo
     assert known == numbers[1] != numbers[0]
 
 
-@pytest.mark.parametrize("home", [NodeState.DOWN, NodeState.READY])
-async def test_a_restore_makes_a_node_keep_a_replica_without_a_generation(home, monkeypatch):
-    expected = [("older", "volume.keep-replica"), ("older", "volume.settle")]
-    mover, controller, _ = _assemble(VolumeMover)
-    asked: asyncio.Queue[tuple[str, str]] = asyncio.Queue()
-
-    async def ask_node(broker: LogBroker, node: str, request: NodeRequest) -> dict | list:
-        if request.verb == "volume.backups":
-            return [
-                {"id": id, "time": time, "series": series, "provisional": False}
-                for time, (id, series) in enumerate((("own", "v"), ("of a copy", "v/x")))
-            ]
-        if request.verb == "volume.restore":
-            assert request.snapshot == "own"
-        else:
-            asked.put_nowait((node, request.verb))
-        return {"series": "", "kept": ""}
-
-    for module in ("transfers.transfer", "moves.mover", "transfers.stored_data"):
-        monkeypatch.setattr(f"manager.data.{module}.ask_node", ask_node)
-    states = {"home": home, "older": NodeState.READY, "newer": NodeState.READY}
-    volume = Volume(
-        id="v",
-        spec=VolumeSpec(name="data", copies=3, backup=BackupSpec(to="/backups", secret="key")),
-        node_id="home",
-        copies=(VolumeCopy(node_id="older", at=1.0), VolumeCopy(node_id="newer", at=2.0)),
-        move=VolumeMove(to="older", group="v", phase="finishing", snapshot="latest"),
-    )
-    records = [
-        *(Node(id=id, status=NodeStatus(state=state)) for id, state in states.items()),
-        Secret(id="s", spec=SecretSpec(name="key")),
-        volume,
-    ]
-    async with asyncio.timeout(5), run_concurrently(controller.run(), mover.run()):
-        await controller.loaded.wait()
-        for record in records:
-            await controller.submit(lambda tx, record=record: tx.put(record))
-        assert [await asked.get() for _ in expected] == expected
-
-
-@pytest.mark.parametrize(("any_stack", "stack"), [(False, "staging"), (True, "")])
-async def test_a_restore_reads_other_stacks_backups_only_if_that_was_authorized(
-    any_stack, stack, monkeypatch
-):
-    mover, controller, _ = _assemble(VolumeMover)
-    asked: asyncio.Queue[NodeRequest] = asyncio.Queue()
-
-    async def ask_node(broker: LogBroker, node: str, request: NodeRequest) -> dict | list:
-        asked.put_nowait(request)
-        backup = {"id": "1", "time": 1, "series": "s", "provisional": False}
-        return [backup] if request.verb == "volume.backups" else {"series": "", "kept": ""}
-
-    for module in ("transfers.transfer", "moves.mover", "transfers.stored_data"):
-        monkeypatch.setattr(f"manager.data.{module}.ask_node", ask_node)
-    settings = ClusterSpec(backup=BackupSpec(to="/b", secret="key"), data_backup=DataBackupSpec(every=60))
-    move = VolumeMove(to="n", group="v", snapshot="shop_db:latest", any_stack=any_stack)
-    records = [
-        Cluster(id="c", spec=settings),
-        Node(id="n"),
-        Secret(id="s", spec=SecretSpec(name="key", data=b"RESTIC_PASSWORD=1")),
-        Volume(
-            id="v",
-            spec=VolumeSpec(name="staging_db", labels={STACK_LABEL: "staging"}),
-            node_id="n",
-            move=move,
-        ),
-    ]
-    async with asyncio.timeout(30), run_concurrently(controller.run(), mover.run()):
-        await controller.loaded.wait()
-        for record in records:
-            await controller.submit(lambda tx, record=record: tx.put(record))
-        assert [(await asked.get()).stack for _ in range(2)] == [stack, stack]
-
-
 async def _run_mover(objects: Sequence[Object], target_reply: NodeReply, after: float) -> VolumeMove:
     """Run the mover on these objects, and return the move of the volume `data`. The nodes `slow-N` take a day."""
     mover, controller, broker = _assemble(VolumeMover)
@@ -559,38 +464,6 @@ async def test_a_move_fails_without_its_running_tasks_image(
     objects = [replace(task, meta=Meta()), _moving("data", "source", "target")]
     move = await _run_mover(objects, reply, after)
     assert move.phase == "copying" and "cannot get the image a:1" in move.error and cause in move.error
-
-
-@pytest.mark.parametrize("has_room", [True, False])
-async def test_a_copy_replaces_all_of_its_volumes_or_none(has_room: bool) -> None:
-    mover, controller, broker = _assemble(VolumeMover)
-    move = VolumeMove(to="n1", group="data", phase="finishing", since=1.0)
-    volumes = [
-        Volume(id=name, spec=VolumeSpec(name=name), node_id="n1", move=replace(move, source=f"{name}.old"))
-        for name in ("data", "wal")
-    ]
-    verbs: list[str] = []
-
-    async def answer(demand: Demand) -> AsyncIterator[AnswerMessage]:
-        yield AnswerMessage(demand_id=demand.id)
-        verbs.append(demand.command.verb)
-        if "wal.old" in demand.command.args and not has_room:
-            yield AnswerMessage(reply=NodeReply(kind="error", text="no space", error_class="Conflict"))
-        else:
-            yield AnswerMessage(reply=NodeReply(kind="result", text='{"data": "data.kept", "wal": ""}'))
-
-    async def agent() -> None:
-        async for demand in broker.listen("n1"):
-            async for _ in broker.answer("n1", answer(demand)):
-                pass
-
-    async with asyncio.timeout(5), run_concurrently(agent(), controller.run(), mover.run()):
-        await controller.submit(lambda tx: [tx.put(volume) for volume in volumes])
-        await controller.until(
-            lambda view: all(v.move.error or v.move.phase == "finished" for v in view.volumes() if v.move)
-        )
-    assert [verb for verb in verbs if verb != "volume.clone"] == (["volume.settle-group"] if has_room else [])
-    assert bool(controller.state.view.by_name(Volume, "data.kept")) == has_room
 
 
 async def test_a_new_leader_waits_for_a_ready_node_to_connect_or_go_down():

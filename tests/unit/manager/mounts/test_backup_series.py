@@ -77,8 +77,9 @@ def test_a_copy_does_not_pass_for_latest() -> None:
 )
 def test_a_restore_never_adopts_the_series_of_another_volume(status, source, expected) -> None:
     stage = _stage(data=status)
-    move = VolumeMove(to="n1", group="volume-data", phase="finished", snapshot="latest", series=source)
+    move = VolumeMove(to="n1", group="volume-data", snapshot="latest", series=source)
     stage._put(replace(record(stage), move=move))
+    stage.do("tick 5s")
     assert re.fullmatch(expected, next_backup(record(stage), stage.now).series)
 
 

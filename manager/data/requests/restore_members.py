@@ -7,7 +7,7 @@ from collections.abc import Collection, Sequence
 
 from manager import query
 from manager.core.state import View
-from manager.data.moves.restore_sources import sources
+from manager.data.replacements.restore_sources import sources
 from manager.data.volumes.groups import has_lost_home, restore_group
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Volume
