@@ -32,6 +32,7 @@ from pyswarm.rules.networks.peer_paths import PathMap
 from pyswarm.rules.services.lapses import find_lapse
 from pyswarm.rules.services.replica_counts import ServiceCounts, counts_of
 from pyswarm.rules.tasks.up_to_date import Known
+from pyswarm.rules.volumes.kept_data import without_kept
 from pyswarm.rules.volumes.volume_state import copied_at, failing, last_freeze, late, with_settings
 
 _SWARM = "container_label_com_docker_swarm_"
@@ -485,7 +486,7 @@ async def metrics(call: Call) -> web.Response:
         services=await client.services(),
         tasks=await client.tasks(),
         stats=await client.stats(),
-        volumes=await client.volumes(),
+        volumes=without_kept(await client.volumes()),
         networks=len(await client.networks()),
         secrets=len(await client.secrets()),
         configs=len(await client.configs()),

@@ -46,7 +46,7 @@ VOLUMES = Layout(columns=("Name", "Links", "Size"), headers={"Name": "VOLUME NAM
 KINDS = (
     ("images", "Images", "`pyswarm system prune -a`"),
     ("containers", "Containers", "`pyswarm rm NAME`, or `pyswarm swarm update --task-history-limit 1`"),
-    ("volumes", "Local Volumes", ""),
+    ("volumes", "Local Volumes", "`pyswarm volume prune -a`, and then `pyswarm volume purge --all`"),
     ("build_cache", "Build Cache", "`pyswarm system prune -a`"),
 )
 """Each row's key in `DiskUse`'s answer, its title, and the command that frees its reclaimable bytes."""
@@ -82,10 +82,11 @@ async def df(client: Client, format: str, verbose: bool, node: str) -> None:
             raise Invalid("--format and --verbose cannot be used together")
         await _details(current_app(), client, chosen, responses)
         return
+    await _count_prunable_volumes(client, responses)
     shown = [_row(title, [response.get(kind) or {} for response in responses]) for kind, title, _ in KINDS]
     click.echo(formatted(shown, LAYOUT, format), nl=False)
     for kind, title, command in KINDS:
-        if command and (size := sum(each.get(kind, {}).get("reclaimable", 0) for each in responses)):
+        if size := sum(each.get(kind, {}).get("reclaimable", 0) for each in responses):
             warn(f"{title}: to free {human.decimal_size(size)}, run {command}.")
     pruning.print_kept(response.get("images", {}) for response in responses)
     if kept := sum(response.get("restore_points", {}).get("size", 0) for response in responses):
@@ -96,6 +97,14 @@ async def df(client: Client, format: str, verbose: bool, node: str) -> None:
         warn(
             f"The logs of replaced tasks use another {human.decimal_size(logs)}, which nodes free when they need it."
         )
+
+
+async def _count_prunable_volumes(client: Client, responses: Sequence[dict[str, Any]]) -> None:
+    """A node takes any volume without a container for reclaimable, but a stopped service or a replica needs some."""
+    plan = await plan_prune(client, pruning.chosen((), 0.0), named=True)
+    unused = {name for each in plan.nodes for name in each.delete}
+    for volumes in (response["volumes"] for response in responses if "sizes" in response.get("volumes", {})):
+        volumes["reclaimable"] = sum(size for name, size in volumes["sizes"].items() if name in unused)
 
 
 async def _details(

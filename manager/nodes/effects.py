@@ -9,6 +9,7 @@ from manager.nodes.drain_effects import describe_group
 from manager.nodes.reboot_waits import can_move
 from pyswarm.objects import Cluster, Node, Task
 from pyswarm.rules.tasks.states import live
+from pyswarm.rules.volumes.kept_data import without_kept
 from pyswarm.status.phrases import phrase
 
 
@@ -31,7 +32,7 @@ def describe_reboots(staged: Staged) -> Iterator[Draft]:
             yield Draft("changes", phrase("Other nodes first take over {}", describe_group(view, moving)))
         if staying := [task for task in tasks if task not in moving]:
             yield Draft("pauses", phrase("{}, until {} is back", describe_group(view, staying), name))
-        if volumes := [volume for volume in view.volumes() if volume.node_id == node.id]:
+        if volumes := without_kept(volume for volume in view.volumes() if volume.node_id == node.id):
             yield Draft("stays", phrase("The volumes on {}: {}", name, list_names(volumes)))
 
 

@@ -8,7 +8,7 @@ from pyswarm.rules.nodes.held_images import name_images
 from pyswarm.rules.services.jobs import overlap_warnings
 from pyswarm.rules.tasks.states import lost
 from pyswarm.rules.volumes.data_loss import removal_warnings
-from pyswarm.rules.volumes.kept_data import without_kept
+from pyswarm.rules.volumes.kept_data import cause_of, is_kept, title_of, without_kept
 from pyswarm.status.risks import RiskCode, new_risk
 
 
@@ -18,6 +18,15 @@ def find_removed_data(staged: Staged) -> Iterator[Reason]:
         for volume in without_kept(staged.view.volumes()):
             for text in removal_warnings(node, nodes, [volume], services):
                 yield new_risk(RiskCode.NODE_HAS_DATA, text, node=node.id, volume=volume.spec.name)
+        points = (v for v in staged.view.volumes() if v.node_id == node.id and is_kept(v))
+        if titles := sorted(
+            {title_of(v) for v in points if cause_of(v) in ("removed", "replaced", "failover")}
+        ):
+            text = (
+                f"{node.hostname_or_id} has restore points with the only copy of earlier data of {', '.join(titles)}: "
+                "`pyswarm volume purge` gives them up"
+            )
+            yield new_risk(RiskCode.NODE_HAS_DATA, text, node=node.id)
 
 
 def find_removed_images(staged: Staged) -> Iterator[Reason]:

@@ -30,6 +30,7 @@ from pyswarm.objects import (
 from pyswarm.plumbing.grouping import group_by
 from pyswarm.rules.networks.peer_paths import PathMap
 from pyswarm.rules.tasks.up_to_date import Known
+from pyswarm.rules.volumes.kept_data import without_kept
 from pyswarm.rules.volumes.volume_state import with_settings
 
 
@@ -78,7 +79,7 @@ def _take_snapshot(
         ),
         tasks=(),
         now=now,
-        volumes=[with_settings(volume, view.cluster) for volume in view.volumes()],
+        volumes=[with_settings(volume, view.cluster) for volume in without_kept(view.volumes())],
         domains=certificate_status.domains(view, reports, now, lambda service: True),
         paths=PathMap.of_nodes((node for node in view.nodes() if not node.is_expected_back), paths),
         dns=DnsResponse(addresses=tuple(view.all(DnsAddress)), names=tuple(view.all(DnsName)), now=now),

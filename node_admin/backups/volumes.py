@@ -16,6 +16,7 @@ from pyswarm.operations.backups.on_request import back_up_volume
 from pyswarm.operations.backups.unsaved_data import unsaved_data
 from pyswarm.plumbing.clock import RandomIds
 from pyswarm.remote import node_client
+from pyswarm.rules.volumes.kept_data import is_kept
 from pyswarm.rules.volumes.volume_owners import display_name
 lazy from manager.core.state import State, View
 lazy from manager.data.volumes import groups as volume_groups
@@ -27,10 +28,10 @@ async def groups(client: Client) -> Sequence[Sequence[Volume]]:
     """Split the volumes into consistency groups. Volumes that share a service form one group and are backed up
     together.
 
-    Only volumes whose data is stored on one particular node are included.
+    Only volumes whose data is stored on one particular node are included, and no restore points.
     """
     view = await cluster_view(client)
-    return list(volume_groups.groups(view, lambda volume: bool(volume.node_id)))
+    return list(volume_groups.groups(view, lambda volume: bool(volume.node_id) and not is_kept(volume)))
 
 
 async def cluster_view(client: Client) -> View:
