@@ -101,9 +101,12 @@ async def df(client: Client, format: str, verbose: bool, node: str) -> None:
 
 async def _count_prunable_volumes(client: Client, responses: Sequence[dict[str, Any]]) -> None:
     """A node takes any volume without a container for reclaimable, but a stopped service or a replica needs some."""
+    rows = [response["volumes"] for response in responses if response.get("volumes", {}).get("reclaimable")]
+    if not rows:
+        return
     plan = await plan_prune(client, pruning.chosen((), 0.0), named=True)
     unused = {name for each in plan.nodes for name in each.delete}
-    for volumes in (response["volumes"] for response in responses if "sizes" in response.get("volumes", {})):
+    for volumes in rows:
         volumes["reclaimable"] = sum(size for name, size in volumes["sizes"].items() if name in unused)
 
 

@@ -430,17 +430,19 @@ def test_volumes(swarm: CliManager) -> None:
     assert "data: continues with the 1.2MB on that node, last written by shop_db.1" in bound.stderr
     (shown,) = json.loads(swarm("volume", "inspect", "data").stdout)[0]["Status"]["Copies"]
     assert (shown["Node"], shown["Size"], shown["LastWriter"]) == ("alpha", 1_200_000, "shop_db.1")
-    swarm.played.asked.clear()
-    swarm.played.answers["volume.rm"] = copy
-    removed = swarm("volume", "rm", "data")
-    assert (removed.stdout, removed.stderr.split()[:4]) == ("data\n", ["data:", "1.2MB", "on", "alpha,"])
-    assert swarm.played.asked == [("volume.rm", {"name": "data", "force": True})]
+    assert swarm("volume", "rm", "data").stdout == "data\n"
     swarm("volume", "create", "old")
     swarm.played.answers["volume.ls"] = [{"Name": name, "Labels": {}} for name in ("old", "anonymous")]
-    swarm.played.answers["volume.prune"] = {"deleted": ["old", "anonymous"], "reclaimed": 2_000_000}
+    swarm.played.answers["volume.rm"] = copy
+    sizes = {"old": 1000, "anonymous": 2000, "of-a-stopped-service": 4000}
+    swarm.played.answers["system.df"] = {"volumes": {"size": 7000, "reclaimable": 7000, "sizes": sizes}}
+    assert (
+        "to free 3kB, run `pyswarm volume prune -a`, and then"
+        in swarm("system", "df", "--node", "alpha").stderr
+    )
     assert (
         swarm("volume", "prune", "-af").stdout
-        == "Deleted Volumes:\nold\nanonymous\n\nTotal reclaimed space: 2MB\n"
+        == "Deleted Volumes:\nold\nanonymous\n\nTotal reclaimed space: 0B\n"
     )
     assert swarm("volume", "prune", input="n\n").stdout.startswith("WARNING!")
 
@@ -497,6 +499,7 @@ def test_a_stack_is_planned_deployed_and_removed(swarm: CliManager, tmp_path: Pa
     assert "Creating service shop2_a" in piped.stdout
     assert swarm("stack", "rm", "-d", "shop2", "none").stderr.splitlines() == [
         "Removing stack shop2 on this machine's cluster",
+        "Kept a restore point for seven days. To undo the removal, run pyswarm stack restore shop2",
         "Nothing found in stack: none",
     ]
 
@@ -970,10 +973,10 @@ def test_prune_keeps_the_volumes_that_its_filter_excludes(swarm, command, chosen
     nothing = {"deleted": [], "reclaimed": 0}
     listed = [{"Name": "dear", "Labels": {"dear": ""}}, {"Name": "plain", "Labels": {}}]
     listed = [{**row, "Anonymous": True} for row in listed]
-    swarm.played.answers |= {"volume.ls": listed, "volume.prune": nothing, "image.prune": nothing}
+    swarm.played.answers |= {"volume.ls": listed, "volume.rm": {}, "image.prune": nothing}
     swarm(*command, "-f", "--filter", chosen)
-    asked = dict(swarm.played.asked)["volume.prune"]
-    assert asked["only"] == list({"dear", "plain"} - {kept})
+    removed = {arguments["name"] for verb, arguments in swarm.played.asked if verb == "volume.rm"}
+    assert removed == {"dear", "plain"} - {kept}
 
 
 def test_past_events_are_printed_although_the_end_has_passed(swarm):
