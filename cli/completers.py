@@ -15,6 +15,7 @@ lazy from pyswarm.errors import PyswarmError
 lazy from pyswarm.identity.stack_names import IN_ANY_STACK, stack_of
 lazy from pyswarm.objects import Kind
 lazy from pyswarm.remote import node_client
+lazy from pyswarm.rules.volumes.kept_data import is_kept, title_of, without_kept
 
 TIMEOUT = 1.0
 """Seconds to wait for the manager. Short, because the user is waiting at the prompt."""
@@ -30,8 +31,17 @@ def complete(kind: Kind) -> Complete:
             return [node.description.hostname for node in found.nodes]
         if kind == "task":
             return sorted({f"{task.service_name}.{task.slot or task.node_id}" for task in found.tasks})
-        groups = (found.services, found.networks, found.volumes, found.secrets, found.configs)
+        groups = (found.services, found.networks, without_kept(found.volumes), found.secrets, found.configs)
         return [each.spec.name for group in groups for each in group]
+
+    return complete_from(names)
+
+
+def complete_restorable() -> Complete:
+    """Return a completer for the names of volumes, including removed ones that have restore points."""
+
+    async def names(client: Client) -> list[str]:
+        return sorted({title_of(v) if is_kept(v) else v.spec.name for v in await client.volumes()})
 
     return complete_from(names)
 

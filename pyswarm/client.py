@@ -449,9 +449,9 @@ class Client:
         request = api.UpdateRequest(kind="volume", id=volume.id, node=node, move=True)
         return await self._update_unless_changed(volume, request, "node_id", "move")
 
-    async def copy_volume(self, source: Volume, target: str) -> Volume:
+    async def copy_volume(self, source: Volume, target: str, *, only: bool = False) -> Volume:
         """Start replacing the data of the volume `target` with a copy, and return it with its `move`."""
-        request = api.UpdateRequest(kind="volume", id=source.id, copy_to=target)
+        request = api.UpdateRequest(kind="volume", id=source.id, copy_to=target, only=only)
         return cast("Volume", unbox(await self._send_write(methods.UPDATE, request)))
 
     async def replacement(self, request: api.ReplacementRequest) -> tuple[Volume, ...]:

@@ -10,7 +10,7 @@ from pyswarm.rules.backups.reference import LATEST, BackupReference
 at_option = click.option(
     "--at",
     metavar="TIME",
-    help="Use the newest backup at or before this time, such as 14:32, 'yesterday 18:00' or 36h (ago).",
+    help="Use the newest data at or before this time, such as 14:32, 'yesterday 18:00' or 36h (ago).",
 )
 
 
@@ -22,12 +22,10 @@ def parse_time(text: str) -> float:
         raise Invalid(f"--at: {error}") from None
 
 
-def selected_backup(snapshot: str, at: str | None, volume: str = "") -> str:
-    """Return the `BackupReference` for the options --snapshot, --at and --from-volume."""
+def selected_backup(snapshot: str, at: str | None) -> str:
+    """Return the `BackupReference` for the options --snapshot and --at."""
     if at is not None and snapshot != LATEST:
         raise click.UsageError("specify either --snapshot or --at")
     if ":" in snapshot:
         raise Invalid(f"--snapshot: {snapshot!r} is not a backup's id")
-    return str(
-        BackupReference(snapshot=snapshot, at=None if at is None else int(parse_time(at)), volume=volume)
-    )
+    return str(BackupReference(snapshot=snapshot, at=None if at is None else int(parse_time(at))))

@@ -105,6 +105,6 @@ async def recreate_data_repository(client: Client) -> None:
 
 async def back_up_now(client: Client) -> None:
     async with rendering() as render:
-        report = await back_up_cluster(client, render, clock=current_app().clock)
+        report = await back_up_cluster(client, render)
     if report.failures:
         raise Conflict("\n  ".join(["the backup is incomplete:", *report.failures]))

@@ -22,9 +22,8 @@ from cli.app import (
     works_locally,
 )
 from cli.backups.rendering import rendering
-from cli.backups.restoring import volume_to_restore
 from cli.backups.selection import at_option, selected_backup
-from cli.completers import complete
+from cli.completers import complete, complete_restorable
 from cli.consent import risk_options, skips_question
 from cli.lazy import Entry, LazyGroup, unsupported_option
 from cli.output import inspection
@@ -41,14 +40,15 @@ from pyswarm.objects import NodeState, Volume
 from pyswarm.operations.backups.on_request import back_up_volume
 from pyswarm.operations.backups.progress import follow_group
 from pyswarm.operations.backups.serving import wait_until_serving
-from pyswarm.operations.backups.volume_restore import ListedBackup, list_backups, restore_volume
+from pyswarm.operations.backups.volume_history import add_backups, fetch_history, return_to_point
 from pyswarm.operations.volumes.copies import Copy, all_copies, arrived, copies_of, replaced_data
 from pyswarm.operations.volumes.deletion import carry_out, plan_prune, remove_volume
 from pyswarm.plumbing.clock import RandomIds, rfc3339
 from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.remote import node_client
-from pyswarm.rules.backups.reference import LATEST
+from pyswarm.rules.backups.reference import END_OF_TIME, LATEST, BackupReference
 from pyswarm.rules.volumes import left_data
+from pyswarm.rules.volumes.earlier_states import VolumePoint
 from pyswarm.rules.volumes.kept_data import without_kept
 from pyswarm.rules.volumes.volume_owners import answers_to, display_name
 from pyswarm.specs import Driver, VolumeSpec
@@ -319,7 +319,7 @@ async def copy_data(client: Client, source: str, target: str, detach: bool) -> N
     """Replace a volume's data with a copy of another volume.
 
     No service may write to SOURCE, which first moves to the node of TARGET. The services of TARGET stop during the
-    copy, and its previous content is kept as a separate volume. An anonymous volume is named SERVICE:PATH."""
+    copy, and its previous content becomes a restore point. An anonymous volume is named SERVICE:PATH."""
     original = await client.get(Volume, source)
     filled = await client.copy_volume(original, target)
     await _wait_for_arrival(client, filled, detach=detach)
@@ -341,7 +341,7 @@ async def _wait_for_arrival(client: Client, found: Volume, *, detach: bool) -> N
         async with rendering() as render:
             await wait_until_serving(client, found, before, replaced, render, current_app().clock)
         for data in replaced:
-            warn(str(data))
+            warn(data.with_undo())
     click.echo(found.spec.name)
 
 
@@ -376,7 +376,11 @@ async def back_up(client: Client, refs: tuple[str, ...], take_over: bool, new_re
     failures.finish()
 
 
-BACKUPS_LAYOUT = Layout(columns=("ID", "Time", "Created", "Notes"))
+BACKUPS_LAYOUT = Layout(
+    columns=("ID", "Time", "Created", "Cause", "Place", "Expires", "Notes"),
+    others=("Volume",),
+    secondary=("Created",),
+)
 repository_node_option = click.option(
     "--node",
     default="",
@@ -386,37 +390,51 @@ repository_node_option = click.option(
 
 
 @volume.command()
-@name_argument("ref", VOLUME, metavar="VOLUME", shell_complete=complete("volume"))
+@name_argument("ref", VOLUME, metavar="[VOLUME]", required=False, shell_complete=complete_restorable())
 @format_option
 @repository_node_option
-@quiet_option("Only display backup IDs.")
+@quiet_option("Only display IDs.")
 @click.option(
     "--all-stacks", is_flag=True, help="Include backups from outside the volume's stack (admin role)."
 )
 @connected
-async def backups(client: Client, ref: str, format: str, node: str, quiet: bool, all_stacks: bool) -> None:
-    """List the backups of a volume, newest first."""
+async def backups(
+    client: Client, ref: str | None, format: str, node: str, quiet: bool, all_stacks: bool
+) -> None:
+    """List a volume's restore points, newest first: backups, checkpoints, and replaced or removed data.
 
-    def notes(listed: ListedBackup) -> Iterator[str]:
-        if listed.latest:
+    Without VOLUME, list those that the nodes have of any volume, including removed and anonymous ones."""
+    history = await add_backups(client, await fetch_history(client, ref), node=node, all_stacks=all_stacks)
+    if history.warning:
+        warn(f"warning: {history.warning}")
+
+    def notes(point: VolumePoint) -> Iterator[str]:
+        if point.is_latest:
             yield LATEST
-        if listed.backup["provisional"]:
+        if isinstance(point.source, dict) and point.source["provisional"]:
             yield "provisional"
-        if not listed.own:
-            yield "of another volume of this name" if listed.backup["series"] else "without a series"
+        if history.volume and not point.is_own:
+            yield "of another volume of this name"
 
     rows = [
         row(
-            ID=listed.backup["id"][:8],
-            Time=f"{rfc3339(listed.backup['time'])[:19]}Z",
-            Created=human.ago(listed.backup["time"], current_app().now()),
-            Notes=", ".join(notes(listed)),
+            ID=point.id[:8],
+            Volume=point.title,
+            Time=f"{rfc3339(point.at)[:19]}Z",
+            Created=human.ago(point.at, current_app().now()),
+            Cause=point.cause,
+            Place=history.place(point),
+            Expires=history.expiry(point),
+            Notes=", ".join(notes(point)),
         )
-        for listed in await list_backups(
-            client, await client.get(Volume, ref), node=node, all_stacks=all_stacks
-        )
+        for point in history.points
     ]
-    click.echo(formatted(rows, BACKUPS_LAYOUT, format, quiet), nl=False)
+    layout = (
+        BACKUPS_LAYOUT
+        if ref
+        else BACKUPS_LAYOUT.with_columns("ID", "Volume", "Time", "Cause", "Place", "Expires")
+    )
+    click.echo(formatted(rows, layout, format, quiet), nl=False)
 
 
 @volume.command()
@@ -431,7 +449,10 @@ async def verify(client: Client, ref: str, snapshot: str, node: str) -> None:
     the volume when the backup was made. The volume and its services are not affected.
     """
     name = (await client.get(Volume, ref)).spec.name
-    done = await node_client.ask(client, VerifyBackup(name=name, snapshot=snapshot), node=node)
+    wanted = (
+        str(BackupReference(at=END_OF_TIME)) if snapshot == LATEST else snapshot
+    )  # its own, even if provisional
+    done = await node_client.ask(client, VerifyBackup(name=name, snapshot=wanted), node=node)
     backup, size = done["backup"], human.decimal_size(done["size"])
     result = (
         "the content matches" if backup["checksum"] else "restic found no damage (the backup has no checksum)"
@@ -446,23 +467,23 @@ async def verify(client: Client, ref: str, snapshot: str, node: str) -> None:
     meanings=VOLUME,
     deletes=True,
     metavar="VOLUME",
-    shell_complete=complete("volume"),
+    shell_complete=complete_restorable(),
 )
-@click.option("--snapshot", default=LATEST, show_default=True, help="Backup to restore.")
+@click.option("--snapshot", default=LATEST, show_default=True, help="ID of the restore point.")
 @at_option
 @click.option(
     "--from-volume",
     cls=NameOption,
     meanings=VOLUME,
     metavar="VOLUME",
-    shell_complete=complete("volume"),
-    help="Restore this other volume's backup.",
+    shell_complete=complete_restorable(),
+    help="Use a restore point of this other volume.",
 )
 @click.option(
     "--node",
     default="",
     metavar="NODE",
-    help=("Node to restore the volume on (default: the node that holds the volume)."),
+    help=("Node to restore a backup on (default: the node that holds the volume)."),
 )
 @click.option("--only", is_flag=True, help="Do not restore the other volumes of the same services.")
 @click.option(
@@ -481,38 +502,21 @@ async def restore(
     only: bool,
     detach: bool,
 ) -> None:
-    """Restore a backup of a volume, together with the other volumes that its services wrote to at that time.
+    """Return a volume to a restore point, together with the other volumes that its services wrote to at that time.
 
-    The services keep running until the backups have been fetched, then restart with the restored data. The
-    command ends when they serve. The previous content is kept as a separate volume.
+    The default is the newest backup. A removed volume is created again, as it was. The services restart with the
+    restored data, and the command ends when they serve. The previous content becomes a restore point.
 
     With --from-volume, VOLUME must exist but needs no backups of its own. The other volume is not changed.
     """
     if "" in (from_volume, snapshot):
         raise Invalid("--from-volume and --snapshot cannot be empty")
-    if from_volume and ":/" in from_volume:
-        from_volume = (await client.get(Volume, from_volume)).spec.name
-    backup = selected_backup(snapshot, at, from_volume or "")
-    target = await volume_to_restore(client, ref)
+    wanted = replace(BackupReference.parse(selected_backup(snapshot, at)), volume=from_volume or "")
     async with rendering() as render:
-        restored = await restore_volume(
-            client,
-            target,
-            render,
-            backup=backup,
-            node=node,
-            only=only,
-            detach=detach,
-            clock=current_app().clock,
+        restored = await return_to_point(
+            client, ref, wanted, render, current_app().clock, node=node, only=only, detach=detach
         )
-    for replaced in restored.replaced:
-        warn(str(replaced))
-    click.echo(target.spec.name)
-    if restored.became_copy:
-        warn(
-            f"volume {target.spec.name} is a copy, whose backups stay apart from the original's. If the original is "
-            f"lost, run `pyswarm volume backup --take-over {target.spec.name}`"
-        )
+    click.echo(restored.spec.name)
 
 
 @volume.command("rm")

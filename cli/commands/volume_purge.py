@@ -4,6 +4,7 @@ import click
 
 from cli import pruning
 from cli.app import connected, frees_space, works_locally
+from cli.completers import complete_restorable
 from cli.output import inspection
 from pyswarm.operations.volumes.deletion import select_restore_points
 from pyswarm.rules.volumes.kept_data import cause_of, title_of
@@ -11,7 +12,7 @@ lazy from pyswarm.client import Client
 
 
 @click.command()
-@click.argument("refs", nargs=-1, metavar="[VOLUME|ID]...")
+@click.argument("refs", nargs=-1, metavar="[VOLUME|ID]...", shell_complete=complete_restorable())
 @click.option("-a", "--all", "everything", is_flag=True, help="Delete the restore points of all volumes.")
 @click.option(
     "--stack",

@@ -174,7 +174,7 @@ async def _revert(client: Client, name: str, dry_run: bool) -> None:
     async with showing_steps() as show:
         plan = await plan_revert(client, name, show)
     previous, since = plan.upgrade.previous, plan.upgrade.at
-    kept = ", ".join(volume.spec.name for volume in plan.kept.values())
+    kept = ", ".join(f"restore point {volume.id[:8]}" for volume in plan.kept.values())
     warn(f"{name}: back to {tag_of(previous)} and the data in {kept}")
     warn(_describe_pause(plan.service, plan.paused))
     warn(f"  Needs {human.decimal_size(sum(plan.sizes.values()))}. The present data is kept.")

@@ -19,6 +19,7 @@ from pyswarm.identity.stack_kinds import IS_ALWAYS_CONFINED
 from pyswarm.identity.stack_names import is_member_name, read_stack_label, stack_of
 from pyswarm.identity.workloads import RUN, describe_container, workload_of
 from pyswarm.objects import PersonRole, Service, Task, Volume
+from pyswarm.rules.volumes.kept_data import find_removed, select_kept
 from pyswarm.transport.packed_tasks import packed, unpacked
 
 Arguments = Mapping[str, Any]  # `Any`: JSON, checked by the agent
@@ -99,6 +100,13 @@ def _volume(access: Access, view: View, arguments: Arguments) -> bool:
     return any(is_member_name(stack, name) for stack in access.stacks("operator"))
 
 
+def _list_backups(access: Access, view: View, arguments: Arguments) -> bool:
+    """A removed volume's name does not prove its stack, but its restore point does."""
+    name = str(arguments.get("name") or "")
+    volume = view.by_name(Volume, name) or find_removed(select_kept(view.volumes(), name))
+    return access.may("operator", stack_of(volume)) if volume else _volume(access, view, arguments)
+
+
 def _new_volume(access: Access, view: View, arguments: Arguments) -> bool:
     """Allow what `_volume` allows, with the labels that the user may set."""
     given = arguments.get("labels", {})
@@ -161,7 +169,8 @@ RULES: Mapping[str, Rule] = {
     "volume.ls": _role_in_any_stack("viewer"),
     "volume.copies": _volumes,
     **dict.fromkeys(("volume.create", "volume.fill"), _new_volume),
-    **dict.fromkeys(("volume.backups", "volume.verify", "volume.extract", "volume.progress"), _volume),
+    **dict.fromkeys(("volume.verify", "volume.extract", "volume.progress"), _volume),
+    "volume.backups": _list_backups,
     "volume.rm": _volume,
     "volume.seed": _seed,
     "volume.swap-obstacle": _volume,

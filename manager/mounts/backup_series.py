@@ -12,12 +12,8 @@ from pyswarm.rules.backups.reference import BackupReference
 from pyswarm.rules.backups.series import copy_of, descends_from, is_copy, same_writer, taken_over
 from pyswarm.rules.volumes.backup_rules import backup_settings, in_data_repository
 
-PROVISIONAL_PERIOD = 48 * 3600.0
-"""Seconds after a volume's creation during which its scheduled backups are marked as provisional.
-
-A lost volume may be recreated empty under the same name. A restore of the `latest` backup should then find the lost
-volume's data, so it skips provisional backups if an earlier volume of that name has backups. This period gives the user
-time to run that restore."""
+UNTIL_CHOSEN = 1e12
+"""For `VolumeBackups.provisional_until`: a time that 0.10.0 never reaches."""
 
 
 def series_of(volume: Volume) -> str:
@@ -43,16 +39,15 @@ def as_copy(obj: Object, writer: str) -> Object:
             return obj
 
 
-def after_restore(volume: Volume, restore: Restore, writer: str, now: float) -> VolumeBackups:
+def after_restore(volume: Volume, restore: Restore, writer: str) -> VolumeBackups:
     """Return the backup status of a volume that was restored from the series `restore.series`.
 
     A volume keeps its own series. Only a new volume, whose backups are still provisional, becomes a copy."""
     backups, series = volume.backups, series_of(volume)
     if BackupReference.parse(restore.reference).volume:  # series are related only within one volume name
-        return replace(backups, provisional_until=0.0)
-    is_new = not (backups.series or backups.snapshot) or now < backups.provisional_until
+        return replace(backups, series=series, provisional_until=0.0)
     related = descends_from(series, restore.series) or descends_from(restore.series, series)
-    if is_new and not related and not same_writer(series, restore.series):
+    if backups.is_provisional and not related and not same_writer(series, restore.series):
         series = copy_of(restore.series, writer)
     destination = volume.spec.backup.to if volume.spec.backup is not None else backups.destination
     return replace(backups, series=series, provisional_until=0.0, destination=destination)
@@ -71,7 +66,7 @@ def after_failover(volume: Volume, start: VolumeCopy, writer: str) -> VolumeBack
     return replace(backups, series=series, provisional_until=0.0, ahead_of_failover=backups.snapshot)
 
 
-def with_new_series(volume: Volume, series: str, now: float) -> Volume:
+def with_new_series(volume: Volume, series: str) -> Volume:
     """Return the volume's record, changed so that its future backups belong to a new series with the id `series`.
 
     A series is a sequence of backups of the same evolving data, and each backup stores the id of its series. A new
@@ -79,9 +74,8 @@ def with_new_series(volume: Volume, series: str, now: float) -> Volume:
     """
     if volume.spec.backup is None and not volume.backups.series:
         return volume
-    return replace(
-        volume, backups=replace(volume.backups, series=series, provisional_until=now + PROVISIONAL_PERIOD)
-    )
+    backups = replace(volume.backups, series=series, provisional_until=UNTIL_CHOSEN, has_no_predecessor=False)
+    return replace(volume, backups=backups)
 
 
 def take_over_volume(volume: Volume) -> Volume:

@@ -6,7 +6,7 @@ import hashlib
 from collections.abc import Iterable
 from dataclasses import replace
 
-from manager.mounts.backup_series import after_failover, after_restore, with_new_series
+from manager.mounts.backup_series import after_failover, after_restore, series_of, with_new_series
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Generation, GenerationOrigin, Volume, VolumeCopy, VolumeMove
 from pyswarm.objects.volume_operations import Copy, Load, Move, Restore
@@ -68,7 +68,7 @@ def started_anew(volume: Volume, node_id: str, now: float) -> Volume:
         with_generation(volume, generation, node_id), stored_on="", other_data=volume.other_data
     )
     # In the old series, backups of the empty volume would prune those of the lost data.
-    return with_new_series(emptied, generation.id, now)
+    return with_new_series(emptied, generation.id)
 
 
 def _before_replacement(volume: Volume, now: float) -> Volume:
@@ -98,9 +98,9 @@ def arrived(volume: Volume, move: VolumeMove, now: float) -> Volume:
     generation = arriving_generation(volume, move)
     if not isinstance(move.operation, Move):
         # The user has chosen this data, so its backups are not provisional.
-        backups = replace(volume.backups, provisional_until=0.0)
+        backups = replace(volume.backups, series=series_of(volume), provisional_until=0.0)
         if isinstance(move.operation, Restore):
-            backups = after_restore(volume, move.operation, generation.id, now)
+            backups = after_restore(volume, move.operation, generation.id)
         return replace(
             with_generation(_before_replacement(volume, now), generation, move.to), backups=backups
         )

@@ -28,7 +28,7 @@ from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.remote import node_client
 from pyswarm.restic.repository import Repository
 from pyswarm.rules.backups import secret_file
-from pyswarm.rules.backups.reference import LATEST, BackupReference, restore_command
+from pyswarm.rules.backups.reference import END_OF_TIME, BackupReference, restore_command
 from pyswarm.rules.volumes.backup_rules import backup_settings, choose_backup, choose_group
 from pyswarm.rules.volumes.held_volumes import services_needing
 from pyswarm.rules.volumes.volume_owners import display_name
@@ -261,7 +261,7 @@ class Downloads:
 
     def _mention_newer_backup(self, volume: Volume, backups: Sequence[VolumeBackup]) -> None:
         with suppress(PyswarmError):
-            latest = choose_backup(backups, LATEST, volume.backups.series)
+            latest = choose_backup(backups, _reference(None), volume.backups.series)
             if newer := [b for b in backups if b["time"] > latest["time"] and not b["provisional"]]:
                 self.on_event(
                     Notice(
@@ -278,7 +278,7 @@ class Downloads:
         self.record(dict.fromkeys(names, moment))
         try:
             await self._follow(
-                await self.client.restore(first, str(BackupReference(at=self.at)), local.id, only=only), group
+                await self.client.restore(first, _reference(self.at), local.id, only=only), group
             )
             for volume in group:
                 stored = await self.client.get(Volume, volume.id)
@@ -329,9 +329,14 @@ async def _earlier_backups(client: Client, volume: Volume) -> Sequence[VolumeBac
     return None
 
 
+def _reference(at: int | None) -> str:
+    """The restored state says which volume of a name is meant, so a time spares the choice between them."""
+    return str(BackupReference(at=END_OF_TIME if at is None else at))
+
+
 def _backup_time(volume: Volume, group: _Listings, at: int | None) -> float:
     """Return the moment to which the volume is restored with its group, or 0 if there is none."""
     name, backups = volume.spec.name, {name: listing or () for name, listing in group.items()}
     with suppress(PyswarmError):
-        return choose_group(backups, name, str(BackupReference(at=at)), volume.backups.series)[name]["time"]
+        return choose_group(backups, name, _reference(at), volume.backups.series)[name]["time"]
     return 0.0

@@ -98,7 +98,7 @@ def update(request: UpdateRequest, response: ObjectBox | None) -> LastingWork:
 
 def _volume_move(name: str, move: VolumeMove) -> LastingWork:
     follow = f"see `pyswarm why {name}`"
-    content_is_kept = "The previous content is kept, and `pyswarm volume ls` then lists it"
+    content_is_kept = f"The previous content is kept, and `pyswarm volume backups {name}` then lists it"
     match move.operation:
         case Move():
             return LastingWork(

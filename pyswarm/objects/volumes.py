@@ -209,9 +209,7 @@ class VolumeBackups(Message):
     rules (`BackupSpec.keep`) prune only this series, so its backups cannot displace those of another volume with the
     same name. "" until the first backup or restore."""
     provisional_until: float = 0.0
-    """The Unix time until which a new volume's scheduled backups are marked as provisional. A restore of `latest` skips
-    provisional backups if an earlier volume of the same name has backups, because the user probably wants one of
-    those."""
+    """Not 0 from a new volume's first backup until its first restore. Only 0.10.0 reads it as a time."""
     freeze: float = 0.0
     """Seconds for which the volume's containers were frozen for the last backup; 0 if unknown."""
     destination: str = ""
@@ -227,7 +225,16 @@ class VolumeBackups(Message):
     tried_history: str = ""
     """The history of its database's log for which the last attempt was to be a base copy."""
     has_no_predecessor: bool = False
-    """Whether the last backup was that of a new volume, and found no backup of another volume with this name."""
+    """Whether a backup has found no backup of another volume with this name."""
+
+    @property
+    def is_unchosen(self) -> bool:
+        """Return whether no restore has given the volume its data, so that it may be a lost one's empty successor."""
+        return not (self.series or self.snapshot) or bool(self.provisional_until)
+
+    @property
+    def is_provisional(self) -> bool:
+        return self.is_unchosen and not self.has_no_predecessor
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1,6 +1,6 @@
 """Set up backups, list a volume's, and back up or restore with progress."""
 
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Callable, Coroutine
 
 from aiohttp import web
 
@@ -10,9 +10,11 @@ from pyswarm.objects import Volume
 from pyswarm.operations.backups import events
 from pyswarm.operations.backups.on_request import back_up_cluster, back_up_volume
 from pyswarm.operations.backups.setup import set_up_backups
-from pyswarm.operations.backups.volume_restore import list_backups, restore_volume, start_restore
+from pyswarm.operations.backups.volume_history import add_backups, fetch_history, return_to_point
 from pyswarm.operations.backups.wording import amount, describe
+from pyswarm.operations.events import ignore
 from pyswarm.plumbing.concurrency import run_concurrently, until_first
+from pyswarm.rules.backups.reference import BackupReference
 from pyswarm.specs import DataBackupSpec
 from web.consent import asks_for_plan
 from web.forms import Form
@@ -37,16 +39,22 @@ async def set_up(call: Call) -> web.StreamResponse:
 
 
 async def of_volume(call: Call) -> web.StreamResponse:
-    listed = await list_backups(call.client, await call.get_object(Volume))
-    return json_response(
-        [{"id": each.backup["id"], "time": each.backup["time"], "own": each.own} for each in listed]
+    """Return a volume's restore points. A removed volume goes by the id of any of them."""
+    history = await add_backups(
+        call.client, await fetch_history(call.client, (await call.get_object(Volume)).id)
     )
+    points = [
+        {"id": p.id, "time": p.at, "cause": p.cause, "own": p.is_own or history.volume is None}
+        | {"place": history.place(p), "expires": history.expiry(p)}
+        for p in history.points
+    ]
+    return json_response({"points": points, "warning": history.warning})
 
 
 async def _with_progress(
-    call: Call, work: Callable[[events.OnEvent], Awaitable[Iterable[object]]]
+    call: Call, work: Callable[[events.OnEvent], Coroutine[object, object, object]]
 ) -> web.StreamResponse:
-    """Run an operation that returns its last lines, and send its progress over a WebSocket. The last message has
+    """Run an operation, and send its progress over a WebSocket. The last message has
     `finished`, or is the error."""
     lines: list[str] = []
     progress: dict[str, object] = {}
@@ -61,10 +69,7 @@ async def _with_progress(
         else:
             lines.append(text)
 
-    async def run() -> None:
-        lines.extend(map(str, await work(note)))
-
-    async with call.socket() as socket, run_concurrently(run()) as (running,):
+    async with call.socket() as socket, run_concurrently(work(note)) as (running,):
         while not running.done():
             await until_first(running, timeout=PROGRESS_PERIOD)
             await socket.send_json({"lines": lines, **progress})
@@ -74,10 +79,9 @@ async def _with_progress(
 
 
 async def back_up_all(call: Call) -> web.StreamResponse:
-    async def work(note: events.OnEvent) -> Iterable[object]:
-        if failures := (await back_up_cluster(call.client, note, clock=call.clock)).failures:
+    async def work(note: events.OnEvent) -> None:
+        if failures := (await back_up_cluster(call.client, note)).failures:
             raise Conflict(f"the backup is incomplete: {'. '.join(failures)}")
-        return ()
 
     return await _with_progress(call, work)
 
@@ -85,25 +89,25 @@ async def back_up_all(call: Call) -> web.StreamResponse:
 async def back_up(call: Call) -> web.StreamResponse:
     volume = await call.get_object(Volume)
 
-    async def work(note: events.OnEvent) -> Iterable[object]:
+    async def work(note: events.OnEvent) -> None:
         await back_up_volume(call.client, volume, note)
-        return ()
 
     return await _with_progress(call, work)
 
 
 async def restore(call: Call) -> web.StreamResponse:
-    """Restore the `backup`, together with those of the volume's group unless `only` is set."""
+    """Return to the restore point `backup`, together with the volume's group unless `only` is set."""
     volume, backup, only = await call.get_object(Volume), call.text("backup"), call.text("only") == "true"
     if not backup:
         raise Invalid("choose a backup")
+
+    async def work(note: events.OnEvent) -> None:
+        await return_to_point(
+            call.client, volume.id, BackupReference.parse(backup), note, call.clock, only=only
+        )
+
     if asks_for_plan(call.request):  # this ends the request, which is then no WebSocket
-        await start_restore(call.client, volume, backup, "", only=only)
-
-    async def work(note: events.OnEvent) -> Iterable[object]:
-        restored = await restore_volume(call.client, volume, note, backup=backup, only=only, clock=call.clock)
-        return restored.replaced
-
+        await work(ignore)
     return await _with_progress(call, work)
 
 

@@ -9,10 +9,12 @@ from pyswarm.objects import Volume
 from pyswarm.operations.backups.fetch_protection import fetch_protection
 from pyswarm.operations.backups.on_request import back_up_volume
 from pyswarm.operations.backups.progress import transfer_of
-from pyswarm.operations.backups.volume_restore import start_restore
+from pyswarm.operations.backups.volume_history import return_to_point
+from pyswarm.operations.events import ignore
 from pyswarm.operations.volumes.copies import Copy, all_copies
 from pyswarm.operations.volumes.deletion import remove_volume
 from pyswarm.remote.node_client import ready
+from pyswarm.rules.backups.reference import BackupReference
 from pyswarm.specs import VolumeSpec
 from web.forms import Form
 from web.request import Call, Route, json_response
@@ -83,7 +85,10 @@ async def fail_over(call: Call) -> web.StreamResponse:
 async def restore(call: Call) -> web.StreamResponse:
     """Start restoring the latest backup on a node."""
     volume, target = await call.get_object(Volume), await _target(call)
-    return json_response({"id": (await start_restore(call.client, volume, "latest", target)).id})
+    started = await return_to_point(
+        call.client, volume.id, BackupReference(), ignore, call.clock, node=target, detach=True
+    )
+    return json_response({"id": started.id})
 
 
 async def back_up(call: Call) -> web.StreamResponse:

@@ -1,4 +1,4 @@
-// Setting up backups, a volume's list of backups, and backing up and restoring with progress.
+// Setting up backups, a volume's restore points, and backing up and restoring with progress.
 
 import { fetchJson, socket } from "./api.js";
 import { cluster } from "./cluster.js";
@@ -79,21 +79,26 @@ async function restore(volume, backup) {
 const servicesOf = (volume) => cluster.status("volume", volume.id).services ?? [];
 const belongsWithOthers = (volume) => cluster.all("volume").some((other) => other !== volume && servicesOf(other).some((id) => servicesOf(volume).includes(id)));
 
-export function backupsCard(volume) {
-  const { value: backups, error } = read(`/api/volumes/${volume.id}/backups`);
+/** `volume` is any restore point of a removed volume. */
+export function pointsCard(volume) {
+  const { value, error } = read(`/api/volumes/${volume.id}/backups`);
   const row = (backup) =>
     h(
       "tr",
       { key: backup.id },
       h("td", {}, h("div", {}, timeOf(backup), !backup.own && h("p", { class: "small muted" }, "Of an earlier volume with this name"))),
       h("td", { "data-label": "Age", class: "muted nowrap" }, since(backup.time)),
+      h("td", { "data-label": "Cause" }, backup.cause),
+      h("td", { "data-label": "Place", class: "break" }, backup.place),
+      h("td", { "data-label": "Expires", class: "muted" }, backup.expires),
       h("td", { "data-label": "ID", class: "mono muted" }, backup.id.slice(0, 8)),
-      h("td", { class: "end" }, h("button", { class: "button", disabled: Boolean(volume.move), "aria-label": `Restore backup ${backup.id.slice(0, 8)}`, onclick: () => restore(volume, backup) }, icon("back"), "Restore")),
+      h("td", { class: "end" }, h("button", { class: "button", disabled: Boolean(volume.move), "aria-label": `Restore ${backup.cause} ${backup.id.slice(0, 8)}`, onclick: () => restore(volume, backup) }, icon("back"), "Restore")),
     );
   return h(
     "section",
-    { class: "card", key: "backups", "aria-label": "Backups" },
-    h("h2", {}, "Backups"),
-    errorLine(error) || (backups?.length ? listTable(["Time", "Age", "ID"], backups.map(row), { actions: true }) : h("p", { class: "muted" }, backups ? "There are no backups yet." : "Reading the destination …")),
+    { class: "card", key: "backups", "aria-label": "Restore points" },
+    h("h2", {}, "Restore points"),
+    value?.warning && h("p", { class: "bad-text break" }, withCode(value.warning)),
+    errorLine(error) || (value?.points.length ? listTable(["Time", "Age", "Cause", "Place", "Expires", "ID"], value.points.map(row), { actions: true }) : h("p", { class: "muted" }, value ? "There are none yet." : "Reading the destination …")),
   );
 }

@@ -17,7 +17,7 @@ import { View } from "./view.js";
 
 const availabilityOf = (node) => node.spec.availability ?? "active";
 const tasksOn = (node) => cluster.tasksOn(node.id).filter(alive);
-const volumesOn = (node) => cluster.all("volume").filter((volume) => volume.node_id === node.id);
+const volumesOn = (node) => cluster.all("volume").filter((volume) => volume.node_id === node.id && !cluster.status("volume", volume.id).is_kept);
 
 customElements.define(
   "view-nodes",

@@ -40,5 +40,5 @@ export function create() {
 
 export async function remove(volume) {
   const name = volumeName(volume);
-  if (await confirmPlan(`Remove ${name} and its data?`, "DELETE", `/api/volumes/${volume.id}`, { yes: "Remove permanently", seen: volume.version, done: `Removed ${name}.` })) go("/volumes");
+  if (await confirmPlan(`Remove ${name}?`, "DELETE", `/api/volumes/${volume.id}`, { yes: "Remove", seen: volume.version, done: `Removed ${name}.` })) go("/volumes");
 }

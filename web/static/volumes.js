@@ -1,10 +1,10 @@
 // The Volumes view: each volume's node, size, services and backups, and the backups of the state and images.
 
-import { backUpEverything, backupsCard, setUpBackups } from "./backups.js";
+import { backUpEverything, pointsCard, setUpBackups } from "./backups.js";
 import { cluster, nameOf } from "./cluster.js";
 import { h, withCode } from "./dom.js";
 import { icon } from "./icons.js";
-import { badge, elapsed, empty, errorLine, fixButtons, linkTo, listTable, mayChange, nodeLink, plural, since, size, stackOf, volumeName } from "./parts.js";
+import { badge, elapsed, empty, errorLine, fixButtons, linkTo, listTable, mayChange, nodeLink, since, size, stackOf, volumeName } from "./parts.js";
 import { title } from "./router.js";
 import { may } from "./session.js";
 import { read } from "./store.js";
@@ -14,6 +14,7 @@ import { create, move, remove } from "./volume-actions.js";
 const statusOf = (volume) => cluster.status("volume", volume.id);
 const servicesUsing = (volume) => (statusOf(volume).services ?? []).map((id) => cluster.get("service", id)).filter(Boolean);
 const isKept = (volume) => statusOf(volume).is_kept;
+const nameBehind = (volume) => (isKept(volume) ? volume.spec.labels["pyswarm.kept-of"] : volume.spec.name);
 const readProtection = () => read("/api/volumes/protection").value?.protection ?? [];
 
 function describeCopy(copy) {
@@ -72,17 +73,17 @@ customElements.define(
     render() {
       const [name] = this.route.parts;
       title(name ?? "Volumes and backups");
-      const volumes = cluster.all("volume").filter((each) => (name === undefined ? !each.is_scratch : each.spec.name === name));
+      const volumes = cluster.all("volume").filter((each) => (name === undefined ? !each.is_scratch : nameBehind(each) === name));
       if (name !== undefined && volumes.length === 0) return [h("h1", {}, name), cluster.synced && empty(`There is no volume named ${name}.`, h("p", {}, h("a", { href: "/volumes" }, "All volumes")))];
-      const [volume] = volumes;
-      const kept = name === undefined ? volumes.filter(isKept) : [];
-      const live = volumes.filter((each) => !kept.includes(each));
-      const hasBackups = name !== undefined && mayChange(volume) && readProtection().some((entry) => entry.kind === "volume" && entry.name === name && entry.destination);
+      const live = volumes.filter((each) => !isKept(each));
+      const orphans = volumes.filter((each) => !live.some((volume) => volume.spec.name === nameBehind(each))).sort((a, b) => a.kept_at - b.kept_at);
+      const removed = [...new Map(orphans.map((each) => [nameBehind(each), each])).values()];
+      const [volume] = [...live, ...removed];
       return [
         h("div", { class: "row title" }, h("h1", { class: "grow" }, name ?? "Volumes and backups"), this.#buttons(name)),
         errorLine(read("/api/volumes/protection").error),
         volumes.length === 0 && cluster.synced && empty("There are no volumes."),
-        h("div", { class: "stack" }, live.length > 0 && h("section", { class: "card", "aria-label": "Volumes" }, this.#table(live)), kept.length > 0 && this.#keptCard(kept), hasBackups && backupsCard(volume), name === undefined && readProtection().length > 0 && otherBackups(readProtection().filter((entry) => entry.kind !== "volume"))),
+        h("div", { class: "stack" }, live.length > 0 && h("section", { class: "card", "aria-label": "Volumes" }, this.#table(live)), removed.length > 0 && this.#removedCard(removed), name !== undefined && mayChange(volume) && pointsCard(volume), name === undefined && readProtection().length > 0 && otherBackups(readProtection().filter((entry) => entry.kind !== "volume"))),
       ];
     }
 
@@ -90,8 +91,9 @@ customElements.define(
       return listTable(["Volume", "Data", "Backup", "Used by", "Last written"], volumes.map((volume) => this.#row(volume)), { actions: true });
     }
 
-    #keptCard(volumes) {
-      return h("details", { class: "card", key: "kept" }, h("summary", {}, `Checkpoints and replaced data: ${plural(volumes.length, "volume")}`), this.#table(volumes));
+    #removedCard(points) {
+      const row = (point) => h("tr", { key: point.id }, h("td", {}, h("a", { class: "strong break", href: `/volumes/${encodeURIComponent(nameBehind(point))}` }, volumeName(point))), h("td", { "data-label": "Data from", class: "muted" }, point.kept_at > 0 && h("span", {}, since(point.kept_at), " ago")));
+      return h("section", { class: "card", key: "removed", "aria-label": "Removed volumes" }, listTable(["Removed volume", "Data from"], points.map(row)));
     }
 
     #row(volume) {

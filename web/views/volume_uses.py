@@ -4,7 +4,7 @@ from collections.abc import Collection, Mapping
 
 from pyswarm.objects import Service, Task, Volume
 from pyswarm.rules.volumes.held_volumes import services_needing
-from pyswarm.rules.volumes.kept_data import is_kept
+from pyswarm.rules.volumes.kept_data import is_kept, title_of
 from pyswarm.rules.volumes.volume_owners import display_name
 
 
@@ -19,4 +19,6 @@ def describe_use(
         sharing = {service.spec.name for service in services if service.spec.task.container.volume_sources}
         names |= (sharing - {owner}) & {membership.service for membership in volume.memberships}
     users = sorted(service.id for service in services if service.spec.name in names)
-    return {"display_name": display_name(volume), "services": users, "is_kept": is_kept(volume) and not users}
+    is_point = is_kept(volume) and not users
+    title = title_of(volume) if is_point else display_name(volume)
+    return {"display_name": title, "services": users, "is_kept": is_point}

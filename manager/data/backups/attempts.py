@@ -85,7 +85,8 @@ class Attempt:
                     freeze=part.report["freeze"],
                     destination=self.repositories[volume.id],
                     generation=generation_of(volume).id,
-                    has_no_predecessor=volume.spec.name in part.report.get("without_predecessor", ()),
+                    has_no_predecessor=volume.backups.has_no_predecessor
+                    or volume.spec.name in part.report.get("without_predecessor", ()),
                 ),
             )
             for volume, snapshot in zip(part.volumes, part.report["snapshots"], strict=True)

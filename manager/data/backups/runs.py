@@ -53,12 +53,6 @@ class BackupRun:
     def is_requested(self) -> bool:
         return _is_requested(self.volumes)
 
-    @property
-    def requested(self) -> set[str]:
-        """The ids of the volumes in the groups that a user has named. Another one may be an empty replacement, whose
-        backups must stay provisional."""
-        return {volume.id for group in self.groups if _is_requested(group) for volume in group}
-
 
 def plan_runs(view: View, now: float) -> tuple[list[BackupRun], float]:
     """Return the runs to start now, and the Unix time at which to look again."""

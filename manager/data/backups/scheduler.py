@@ -53,6 +53,7 @@ from pyswarm.plumbing.grouping import group_by
 from pyswarm.rules.backups.reference import LATEST, BackupReference
 from pyswarm.rules.data.contents import holds_database
 from pyswarm.rules.volumes.backup_rules import choose_backup
+from pyswarm.rules.volumes.kept_data import find_removed, select_kept
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import backup_failure
 
@@ -151,10 +152,10 @@ class BackupScheduler(ScheduledWork):
             await self._controller.submit(record)
 
     async def _back_up(self, run: BackupRun, round: Round, started_at: float) -> None:
-        volumes, requested = run.volumes, run.requested
+        volumes = run.volumes
         attempt = Attempt(
             run,
-            status={v.id: next_backup(v, started_at, requested=v.id in requested) for v in volumes},
+            status={v.id: next_backup(v, started_at) for v in volumes},
             repositories=await self._controller.read(
                 lambda view: {v.id: destination_of(view, v) for v in volumes}
             ),
@@ -258,8 +259,8 @@ class BackupScheduler(ScheduledWork):
                 dumps={d.service: d.request.arguments() for d in dumps.dumps if d.volume == volume.spec.name},
                 requested=attempt.run.is_requested,
                 series=status.series,
-                provisional=attempt.at < status.provisional_until,
-                is_new=not volume.backups.series or attempt.at < volume.backups.provisional_until,
+                provisional=status.is_provisional,
+                is_new=status.is_provisional,
                 expects_repository=expects_repository(view, volume, plain.to),
                 group=group_to_record(view, volume, volumes),
             )
@@ -324,6 +325,8 @@ def with_repository(view: View, command: NodeCommand, unseal: Unseal, *, admin: 
         else read(VerifyBackup, command.args)
     )
     volume = view.by_name(Volume, request.name)
+    if volume is None and command.verb == ListBackups.verb:
+        volume = find_removed(select_kept(view.volumes(), request.name))
     if volume is None:
         raise NoSuchObject("volume", request.name)
     backup = backup_of(view, volume, unseal)

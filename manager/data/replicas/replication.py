@@ -9,7 +9,7 @@ from manager.core.state import View
 from manager.data.volumes.groups import consistency_group, groups
 from manager.data.volumes.users import eligible_targets, users
 from manager.mounts import replica_volumes, shared_volumes
-from manager.mounts.backup_series import PROVISIONAL_PERIOD, withholds_state
+from manager.mounts.backup_series import UNTIL_CHOSEN, withholds_state
 from manager.mounts.volume_affinity import awaits_disk_check
 from manager.mounts.volume_generations import copy_on
 from pyswarm.objects import (
@@ -190,22 +190,13 @@ def _backup_time(view: View, volume: Volume, now: float) -> float:
     return done.tried + (min(backup.every, RETRY_BACKUP) if backup_failure(done) else backup.every)
 
 
-def next_backup(volume: Volume, now: float, *, requested: bool = False) -> VolumeBackups:
-    """Return the volume's backup status, updated for a backup attempt that starts now.
-
-    A new volume may be an empty replacement for a lost volume of the same name. Its backups are therefore marked as
-    provisional for `PROVISIONAL_PERIOD` after its first attempt, and a restore prefers the lost volume's backups to
-    them. That period ends early if a user has `requested` this backup.
-    """
+def next_backup(volume: Volume, now: float) -> VolumeBackups:
+    """Return the volume's backup status, updated for a backup attempt that starts now."""
     done = volume.backups
     if not done.series:
-        done = replace(done, series=volume.id, provisional_until=now + PROVISIONAL_PERIOD)
+        done = replace(done, series=volume.id, provisional_until=UNTIL_CHOSEN)
     return replace(
-        done,
-        tried=now,
-        tried_generation=generation_of(volume).id,
-        tried_history=volume.log.history,
-        provisional_until=0.0 if requested else done.provisional_until,
+        done, tried=now, tried_generation=generation_of(volume).id, tried_history=volume.log.history
     )
 
 

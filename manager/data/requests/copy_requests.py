@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 
 from manager import query
+from manager.core.free_names import check_free
 from manager.core.planner import Transaction
 from manager.core.state import View
 from manager.data.requests.changes import move_volume
@@ -14,23 +15,28 @@ from manager.mounts import replica_volumes
 from manager.services.desired import update_service
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict, NotFound
-from pyswarm.identity.stack_names import stack_of
+from pyswarm.identity.stack_names import stack_labels, stack_of
 from pyswarm.identity.workloads import keeps_anonymous_volumes
 from pyswarm.objects import Object, Volume, VolumeOwner
 from pyswarm.objects.anonymous_volumes import clean_path, renewal_count, unwritten_paths
 from pyswarm.objects.volume_operations import Copy
 from pyswarm.rules.tasks.states import age_order
-from pyswarm.rules.volumes.volume_owners import inherited_volume
+from pyswarm.rules.volumes.kept_data import find_removed, select_kept
+from pyswarm.rules.volumes.volume_owners import display_name, inherited_volume
 from pyswarm.rules.volumes.volume_titles import mention_name
+from pyswarm.specs import VolumeSpec
 from pyswarm.status.phrases import phrase
 
 
-def copy_volume(tx: Transaction, source: Volume, ref: str, visible: Callable[[Object], bool]) -> Volume:
+def copy_volume(
+    tx: Transaction, source: Volume, ref: str, visible: Callable[[Object], bool], *, only: bool = False
+) -> Volume:
     """Start copying `source` into the volume `ref`, and return that volume. Raises NotFound or Conflict.
 
     Kept data returns to its volume together with the data that the rest of the group had at the same moment."""
+    is_removed = ref == source.spec.labels.get(KEPT_OF) and tx.view.by_name(Volume, ref) is None
     try:
-        target = query.find(tx.view, "volume", ref, visible)
+        target = recreate(tx, source, visible) if is_removed else query.find(tx.view, "volume", ref, visible)
     except NotFound:
         if (target := _record_unwritten(tx, ref, visible)) is None:
             raise
@@ -39,7 +45,7 @@ def copy_volume(tx: Transaction, source: Volume, ref: str, visible: Callable[[Ob
         target = _record_unwritten(tx, ref, visible) or target  # `ref` also names superseded volumes
     if target.operation == Copy(source.spec.name):
         return target  # the request for another member has started this copy
-    copies = [(source, target), *_find_kept_together(tx.view, source, target, visible)]
+    copies = [(source, target), *(() if only else _find_kept_together(tx.view, source, target, visible))]
     for data, member in copies:
         if problem := volume_copies.obstacle(tx.view, data, member):
             raise Conflict(
@@ -52,6 +58,19 @@ def copy_volume(tx: Transaction, source: Volume, ref: str, visible: Callable[[Ob
         move_volume(tx, data, member.node_id)
         tx.put(member)
     return tx.view.get(Volume, target.id) or target
+
+
+def recreate(tx: Transaction, kept: Volume, visible: Callable[[Object], bool]) -> Volume:
+    """Return a new record, not yet stored, for the removed volume whose data this is. Raises Conflict."""
+    name = kept.spec.labels[KEPT_OF]
+    check_free(tx.view, Volume, name)
+    removed = find_removed([kept]) or find_removed(filter(visible, select_kept(tx.view.volumes(), name)))
+    if removed is None:  # only its node knew it
+        labels = stack_labels(stack_of(kept)) if stack_of(kept) else {}
+        removed = Volume(id="", spec=VolumeSpec(name=name, labels=labels))
+    # A replica that runs without the volume has to be restarted.
+    unwritten = removed.owner and _record_unwritten(tx, display_name(removed), visible)
+    return unwritten or replace(removed, id=tx.view.new_id())
 
 
 def _find_kept_together(

@@ -79,7 +79,7 @@ def with_disks(view: View, volume: Volume, disks: Disks, now: float) -> Volume:
     if (lacks_data and epoch == volume.unchecked_epoch) or volume.node_id in volume.unchecked_nodes:
         # Data of the record's own epoch is the leftover of an aborted move, unless the home node has given its data up.
         if newer := _newest_data(volume, disks, disks, epoch if lacks_data else epoch + 1):
-            volume = _with_found_data(volume, *newer, now)
+            volume = _with_found_data(volume, *newer)
     else:
         # The volume has been in use without these nodes. Each side may have writes of its own, so the user must choose.
         least_epoch = volume.unchecked_epoch if epoch > volume.unchecked_epoch else epoch + 1
@@ -114,10 +114,10 @@ def _newest_data(
     return max(candidates, key=lambda pair: (pair[1].epoch, pair[0] == volume.node_id), default=None)
 
 
-def _with_found_data(volume: Volume, node_id: str, generation: Generation, now: float) -> Volume:
+def _with_found_data(volume: Volume, node_id: str, generation: Generation) -> Volume:
     corrected = replace(with_generation(volume, generation, node_id), unchecked_epoch=generation.epoch)
     if generation.origin == "empty" and generation.id != generation_of(volume).id:
-        corrected = with_new_series(corrected, generation.id, now)
+        corrected = with_new_series(corrected, generation.id)
     # The command that waits for an aborted restore must still see its failure.
     corrected = replace(corrected, trouble=volume.trouble, move_reason=volume.move_reason, anywhere=False)
     return replace(corrected, move=volume.move) if node_id == volume.node_id else corrected

@@ -5,18 +5,19 @@ from manager.auth.rbac import Access
 from manager.core.planner import Transaction
 from manager.data.replacements import swaps
 from manager.data.requests import changes
-from manager.data.requests.copy_requests import copy_volume
+from manager.data.requests.copy_requests import copy_volume, recreate
 from pyswarm.api import (
     UpdateRequest,
 )
 from pyswarm.errors import Invalid
 from pyswarm.objects import Volume
 from pyswarm.rules.backups.reference import BackupReference
+from pyswarm.rules.volumes.kept_data import is_kept
 
 
 def stage_update(tx: Transaction, volume: Volume, request: UpdateRequest, access: Access) -> Volume:
     if request.copy_to:
-        return copy_volume(tx, volume, request.copy_to, access.sees)
+        return copy_volume(tx, volume, request.copy_to, access.sees, only=request.only)
     if request.back_up:
         return changes.request_backup(
             tx,
@@ -25,6 +26,8 @@ def stage_update(tx: Transaction, volume: Volume, request: UpdateRequest, access
             new_repository=request.new_repository,
             whole_stack=request.whole_stack,
         )
+    if request.snapshot and volume.original and is_kept(volume):
+        tx.put(volume := recreate(tx, volume, access.sees))
     is_sent_elsewhere = (
         not request.move and request.node is not None and not _is_target(tx, volume, request.node)
     )

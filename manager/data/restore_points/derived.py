@@ -57,7 +57,7 @@ def _select_own(volume: Volume, backups: Sequence[Backup]) -> list[Backup]:
     series = volume.backups.series or volume.id
     latest: Collection[Backup] = ()
     with suppress(NotFound):  # only a user can choose among several originals
-        latest = latest_candidates(backups, series)
+        latest = latest_candidates([b for b in backups if not b["provisional"]] or backups, series)
     start = min((b["time"] for b in backups if same_writer(b["series"], series)), default=math.inf)
     return [b for b in backups if b in latest or (descends_from(series, b["series"]) and b["time"] < start)]
 

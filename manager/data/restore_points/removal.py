@@ -5,6 +5,7 @@ from dataclasses import replace
 from manager.core.planner import Transaction
 from manager.core.state import View
 from manager.data.volumes.users import is_data_missing
+from manager.mounts.backup_series import series_of
 from manager.mounts.removed_volumes import may_have_data
 from manager.mounts.volume_generations import copy_on, replaced_copy_on
 from pyswarm.identity.stack_names import stack_of
@@ -53,7 +54,7 @@ def _describe_point(view: View, volume: Volume, node_id: str, now: float) -> Vol
         expires_at=now + lifetime(cause),
         original=volume.spec,
         original_owner=volume.owner,
-        original_series=volume.backups.series,
+        original_series=series_of(volume),
     )
 
 

@@ -229,7 +229,7 @@ def find_split_groups(staged: Staged) -> Iterator[Reason]:
             if member.spec.name in with_kept_data:
                 text = phrase(
                     "{}. Keep their services stopped until both have data of the same time: "
-                    "`pyswarm why {}` lists its kept volumes",
+                    "`pyswarm volume backups {}` lists its restore points",
                     text,
                     mention(member),
                 )

@@ -27,8 +27,8 @@ class BackUpVolume(NodeRequest[Nothing]):
     """The id of the backup series, which tells this volume's backups from those of an earlier volume with the same
     name. The retention rules in `keep` apply only to backups of this series."""
     provisional: bool = False
-    """Mark the backup as provisional: a restore of `latest` skips it if the repository also has backups of an earlier
-    volume with the same name (that is, of another series)."""
+    """Mark the backup as provisional if an earlier volume with the same name has backups. A restore of `latest` then
+    refuses to guess between them."""
     expects_repository: bool = False
     """Fail if the repository is missing, instead of creating it."""
     shared: bool = False

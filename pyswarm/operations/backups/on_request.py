@@ -4,9 +4,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from itertools import takewhile
 
-from pyswarm.api.node_commands import ListBackups
 from pyswarm.errors import Conflict, NotFound, PyswarmError
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import ImageBackup, Node, NodeState, Volume
@@ -15,17 +13,13 @@ from pyswarm.operations.backups.events import Notice, OnEvent
 from pyswarm.operations.backups.progress import follow_group
 from pyswarm.operations.backups.setup import left_out_warnings
 from pyswarm.operations.events import ignore
-from pyswarm.plumbing.clock import Clock, SystemClock
+from pyswarm.plumbing.clock import Clock
 from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.plumbing.grouping import group_by
 from pyswarm.remote import node_client
 from pyswarm.rules.backups.image_rules import pending_images
-from pyswarm.rules.backups.reference import LATEST
-from pyswarm.rules.backups.series import same_writer
-from pyswarm.rules.domains.descriptions import utc
 from pyswarm.rules.volumes.backup_rules import (
     backup_settings,
-    choose_backup,
 )
 from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.specs import ClusterSpec
@@ -94,10 +88,11 @@ async def back_up_cluster(
 ) -> BackupReport:
     """Back up the protected volumes, wait for the images, and then back up the state, which records both. A part that
     fails does not stop the others: see the report's `failures`."""
+    del clock  # programs for 0.10.0 may pass one
     cluster = (await client.cluster()).spec
     if cluster.data_backup is not None:
         await client.back_up_images()
-    volumes, failures = await _back_up_volumes(client, cluster, clock or SystemClock(), on_event)
+    volumes, failures = await _back_up_volumes(client, cluster, on_event)
     images, state_saved = list[ImageBackup](), False
     for image in await _image_backups(client):
         if image.reason is not None:
@@ -123,7 +118,7 @@ async def back_up_cluster(
 
 
 async def _back_up_volumes(
-    client: Client, cluster: ClusterSpec, clock: Clock, on_event: OnEvent
+    client: Client, cluster: ClusterSpec, on_event: OnEvent
 ) -> tuple[list[Volume], list[str]]:
     """Ask for every stack's backup before waiting for any, so that they share a round. Return the saved volumes and
     the failures."""
@@ -136,8 +131,7 @@ async def _back_up_volumes(
 
     async def conclude(first: Volume, related: Sequence[Volume], error: PyswarmError | None) -> None:
         """Report on a request, and on the related volumes that it has covered."""
-        before = {volume.id: volume for volume in (first, *related)}
-        after, *current = [await _read_again(client, volume) for volume in before.values()]
+        after, *current = [await _read_again(client, volume) for volume in (first, *related)]
         was_tried = after.backups.tried > first.backups.tried
         # The volumes of one run have the same time for their attempts.
         others = [
@@ -156,9 +150,6 @@ async def _back_up_volumes(
         if done:
             saved.extend(done)
             on_event(events.VolumesBackedUp(tuple(done)))
-        for volume in done:
-            if not volume.backups.has_no_predecessor:
-                await _warn_of_predecessor(client, before[volume.id], clock.now(), on_event)
         for volume in (*others, *alike):
             pending.pop(volume.id, None)
 
@@ -216,21 +207,3 @@ async def _image_backups(client: Client) -> Sequence[ImageBackup]:
             return cluster.image_backups
         await asyncio.sleep(IMAGE_POLL)
     return ()
-
-
-async def _warn_of_predecessor(client: Client, before: Volume, now: float, on_event: OnEvent) -> None:
-    """Warn if the requested backup of a new volume, which may be empty, has displaced an earlier volume's as `latest`.
-    `before` is the volume's record from before that backup."""
-    name, series = before.spec.name, before.backups.series or before.id
-    if before.backups.series and before.backups.provisional_until <= now:
-        return
-    with suppress(PyswarmError):
-        listed = await node_client.ask(client, ListBackups(name=name))
-        earlier = takewhile(lambda backup: not same_writer(backup["series"], series), listed)
-        last = choose_backup(list(earlier), LATEST)
-        on_event(
-            Notice(
-                f"volume {name} is new, and `latest` is now its own backup. An earlier volume of this name has one "
-                f"from {utc(last['time'])}: `pyswarm volume restore --snapshot {last['id'][:8]} {name}` restores that"
-            )
-        )

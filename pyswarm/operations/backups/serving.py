@@ -74,7 +74,9 @@ async def wait_until_serving(
             on_event(Notice(f"{reason_of(lag)}. It starts as soon as it can"))
     except NotConverged as error:
         outcome = f"the data of volume {display_name(volume)} is in place, but its services do not serve"
-        raise NotConverged("\n".join((outcome, str(error), *map(_describe_return, replaced)))) from error
+        raise NotConverged(
+            "\n".join((outcome, str(error), *map(ReplacedData.with_undo, replaced)))
+        ) from error
 
 
 def _fail_as_foreseen(client: Client) -> None:
@@ -99,12 +101,6 @@ async def _fail_on_unreadable_data(client: Client, service_ids: Sequence[str]) -
                 if problem := explain_failure(service, own, await client.volumes()):
                     name = service.spec.name
                     raise NotConverged(f"service {name}: {problem}. {advice(problem, name=name)}")
-
-
-def _describe_return(data: ReplacedData) -> str:
-    if not data.kept_in:
-        return str(data)
-    return f"{data}. To return to it, run `pyswarm volume copy {data.kept_in} {display_name(data.volume)}`"
 
 
 async def _find_services(client: Client, volumes: Collection[str]) -> list[Service]:

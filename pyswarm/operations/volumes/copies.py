@@ -13,6 +13,8 @@ from pyswarm.objects import Node, NodeState, Volume
 from pyswarm.objects.volume_operations import Load, Restore
 from pyswarm.remote import node_client
 from pyswarm.remote.resuming import outlast_outages
+from pyswarm.rules.backups.reference import BackupReference, restore_command
+from pyswarm.rules.volumes.earlier_states import left_id
 from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.rules.volumes.volume_state import move_outcome
 from pyswarm.status.codes import Code
@@ -143,11 +145,20 @@ class ReplacedData:
     volume: Volume
     kept_in: str = ""
     left_on: str = ""
+    point_id: str | None = None
+    """None for the files of a node's directory, which are in an ordinary volume."""
 
     def __str__(self) -> str:
-        place = f"is kept in volume {self.kept_in}" if self.kept_in else f"stays on {self.left_on}"
         name = self.volume.spec.labels.get(KEPT_SOURCE) or display_name(self.volume)
-        return f"the previous content of {name} {place}"
+        place = f"restore point {self.point_id[:8]}" if self.point_id else f"volume {self.kept_in}"
+        return f"the previous content of {name} is in {place}{self.left_on and f' on {self.left_on}'}"
+
+    @property
+    def undo_command(self) -> str:
+        return restore_command(display_name(self.volume), BackupReference(snapshot=(self.point_id or "")[:8]))
+
+    def with_undo(self) -> str:
+        return f"{self}. To return to it, run `{self.undo_command}`" if self.point_id else str(self)
 
 
 async def replaced_data(client: Client, volume: Volume, before: Sequence[Volume]) -> list[ReplacedData]:
@@ -158,7 +169,7 @@ async def replaced_data(client: Client, volume: Volume, before: Sequence[Volume]
     group = {old.spec.name: old for old in (volume, *before) if old.move and old.move.group == move.group}
     hosts = {node.id: node.hostname_or_id for node in await client.nodes()}
     left = [
-        ReplacedData(old, left_on=hosts[old.node_id])
+        ReplacedData(old, left_on=hosts[old.node_id], point_id=left_id(old, old.node_id))
         for old in group.values()
         if isinstance(old.operation, Restore | Load)
         and old.move
@@ -166,7 +177,7 @@ async def replaced_data(client: Client, volume: Volume, before: Sequence[Volume]
         and old.node_id in hosts
     ]
     return left + [
-        ReplacedData(old, kept_in=kept.spec.name)
+        ReplacedData(old, kept_in=kept.spec.name, point_id=kept.id)
         for kept in await client.volumes([("label", KEPT_OF)])
         if (old := group.get(kept.spec.labels[KEPT_OF]))
         and kept.node_id == (old.move or move).to

@@ -8,13 +8,13 @@ from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass
 
 from pyswarm.api.node_commands import ListVolumes, RemoveVolume
-from pyswarm.docker.labels import ANONYMOUS, KEPT_OF
+from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.docker.pruning import Chosen
 from pyswarm.errors import Conflict, NotFound, PyswarmError
 from pyswarm.objects import Node, NodeState, Volume
 from pyswarm.remote import node_client
 from pyswarm.rules.volumes.data_loss import mounted_names
-from pyswarm.rules.volumes.kept_data import is_kept, is_unfinished, title_of
+from pyswarm.rules.volumes.kept_data import select_kept
 lazy from pyswarm.client import Client
 
 
@@ -27,13 +27,13 @@ async def remove_volume(client: Client, volume: Volume, *, force: bool = False) 
 
 def select_restore_points(volumes: Iterable[Volume], refs: Sequence[str]) -> list[Volume]:
     """Return the restore points that these names of volumes or ids select; all without any. Raises NotFound."""
-    points = sorted(
-        (v for v in volumes if is_kept(v) and not is_unfinished(v)), key=lambda point: point.kept_at
-    )
+    points = select_kept(volumes)
     chosen: set[str] = set()
     for ref in refs:
-        named = [p for p in points if ref in (p.spec.labels[KEPT_OF], title_of(p), p.spec.name)]
-        if not (found := named or [point for point in points if ref in (point.id, point.id[:8])]):
+        named = select_kept(points, ref)
+        if not (
+            found := named or [point for point in points if ref in (point.id, point.id[:8], point.spec.name)]
+        ):
             raise NotFound(f"the nodes have no restore point of {ref}: `pyswarm volume backups` lists them")
         chosen.update(point.id for point in found)
     return [point for point in points if point.id in chosen or not refs]

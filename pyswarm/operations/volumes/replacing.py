@@ -29,7 +29,6 @@ from pyswarm.remote.wait import NotConverged
 from pyswarm.rules.databases.database_remedies import can_pause
 from pyswarm.rules.tasks.states import lost
 from pyswarm.rules.volumes.generations import generation_of
-from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.rules.volumes.volume_state import describe_stuck_swap, is_committed
 from pyswarm.specs import ServiceSpec
 lazy from pyswarm.client import Client
@@ -353,7 +352,7 @@ async def _find_way_back(client: Client, places: Sequence[ReplacedData], fallbac
             points = (await client.restore_points(stack, only_recorded=True)).restore_points
             if any(entry.kept in kept for point in points for entry in point.volumes):
                 return f"pyswarm stack restore {stack} --undo"
-    return fallback or " && ".join(f"pyswarm volume copy {name} {display_name(kept[name])}" for name in kept)
+    return fallback or " && ".join(data.undo_command for data in places if data.kept_in)
 
 
 async def wait_for_replacements(client: Client, subject: Service | str, on_event: OnEvent = ignore) -> None:

@@ -184,12 +184,20 @@ def _latest_until(past: Past, at: float) -> Goal:
         return Goal(named[-1].at, named[-1])
     if any(span.start <= at < span.end for span in past.ranges):
         return Goal(at)
-    goals = _list_goals(past.without_stand_ins(), at) or _list_goals(past, at)
+    goals = _list_goals(past, at)
     if not goals:
         raise _not_found(
             past, "has no backup" + ("" if at == math.inf else f" from {format_time(at)} or earlier")
         )
-    return max(goals, key=lambda goal: goal.at)
+    newest = max(goals, key=lambda goal: goal.at)
+    earlier = max((goal.at for goal in _list_goals(past.without_stand_ins(), at)), default=newest.at)
+    if at == math.inf and earlier < newest.at:
+        raise Conflict(
+            f"stack {past.stack} has a new volume in place of an earlier one, so choose a time:\n"
+            f"  with the earlier volume: --at '{format_time(earlier, UTC)}'\n"
+            f"  with the new one, which may have started empty: --at '{format_time(newest.at, UTC)}'"
+        )
+    return newest
 
 
 def _list_goals(past: Past, at: float) -> list[Goal]:
@@ -288,7 +296,8 @@ def _choose_files(past: Past, goal: Goal, files: Candidate, since: float) -> Res
         is_recorded = goal.point is not None and bool(goal.point.definition)
         return replace(exact, is_too_old=exact.at < since and not is_recorded)
     copies = list(_list_copies(past, files.name))
-    later = next((c for c in _list_copies(past.without_stand_ins(), files.name) if c.at >= goal.at), None)
+    lineage = past if 0 < files.began_at <= goal.at else past.without_stand_ins()
+    later = next((c for c in _list_copies(lineage, files.name) if c.at >= goal.at), None)
     earlier = next((c for c in reversed(copies) if c.at < goal.at and c.kind != "replaced"), None)
     if earlier and earlier.at >= since:
         return earlier

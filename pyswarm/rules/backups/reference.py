@@ -11,6 +11,7 @@ from pyswarm.errors import Invalid
 from pyswarm.plumbing.clock import rfc3339
 
 LATEST = "latest"
+END_OF_TIME = 99_999_999_999
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

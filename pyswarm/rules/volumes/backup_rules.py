@@ -155,11 +155,14 @@ def latest_candidates(backups: Sequence[Backup], series: str, at: int | None = N
     """Return the backups whose newest is "latest" for the volume that writes `series`. Raises NotFound if they could be
     those of several volumes, or if all are newer than the Unix time `at`.
 
-    Provisional backups are skipped, unless there are no others. A new volume's first scheduled backups are provisional.
-    So if a volume was removed and then recreated under the same name, "latest" still selects the old volume's data."""
-    backups = [each for each in backups if not each["provisional"]] or backups
+    A provisional backup is of a volume that may be the empty successor of a lost one, so only a time selects it."""
+    if at is not None:
+        backups = [each for each in backups if not each["provisional"] or each["time"] < at + 1] or backups
     times = times_by_series((each["series"], each["time"]) for each in backups)
     chosen = latest_series(times, series)
+    own = [each for each in backups if each["series"] in chosen]
+    if at is None and own and all(each["provisional"] for each in own):
+        chosen = list(times)
     if len(chosen) > 1:
         newest = {each["series"]: each for each in backups}
         choices = ", ".join(

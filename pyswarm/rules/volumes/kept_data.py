@@ -9,7 +9,7 @@ from typing import Literal, get_args
 
 from pyswarm.docker.labels import KEPT_CAUSE, KEPT_OF, KEPT_SOURCE
 from pyswarm.identity.stack_names import stack_labels
-from pyswarm.objects import Node, NodeState, Service, Volume
+from pyswarm.objects import Node, NodeState, Service, Volume, VolumeBackups
 from pyswarm.rules.volumes.generations import generation_of, has_data
 
 KeptCause = Literal["replaced", "checkpoint", "failover", "removed", "discarded", "moved", "replica"]
@@ -61,6 +61,30 @@ def cause_of(kept: Volume) -> KeptCause:
 def title_of(kept: Volume) -> str:
     """Return the name by which users know the volume whose data this is."""
     return kept.spec.labels.get(KEPT_SOURCE) or kept.spec.labels[KEPT_OF]
+
+
+def select_kept(volumes: Iterable[Volume], *names: str) -> list[Volume]:
+    """Return the finished kept data of the volumes with these names or titles, or else of all; oldest first."""
+    wanted = {name.replace(".1:", ":", 1) for name in names}  # the first replica's number is optional
+    points = sorted(
+        (v for v in volumes if is_kept(v) and not is_unfinished(v)), key=lambda kept: kept.kept_at
+    )
+    return [
+        p
+        for p in points
+        if not names or wanted & {p.spec.labels[KEPT_OF], title_of(p).replace(".1:", ":", 1)}
+    ]
+
+
+def find_removed(kept: Iterable[Volume]) -> Volume | None:
+    """Return the last removed volume among this kept data, without a home node, and with the id of that data."""
+    last = max((data for data in kept if data.original), key=lambda data: data.kept_at, default=None)
+    if last is None or last.original is None:
+        return None
+    backups = VolumeBackups(series=last.original_series)
+    return Volume(
+        id=last.id, spec=last.original, owner=last.original_owner, contents=last.contents, backups=backups
+    )
 
 
 def find_expiries(

@@ -65,7 +65,9 @@ async def check_kept(client: Client, target: Target, name: str) -> Volume:
     """Return the volume for `load_files`. Raises Invalid unless a load has copied the target's files to it."""
     volume = await client.get(Volume, name)
     if original := volume.spec.labels.get(KEPT_OF):
-        raise Invalid(f"{name} has the data of a volume: run `pyswarm volume copy {name} {original}`")
+        raise Invalid(
+            f"{name} is a restore point: run `pyswarm volume restore --snapshot {volume.id[:8]} {original}`"
+        )
     if not volume.spec.name.startswith(kept_prefix(target.database.service)) or not volume.node_id:
         raise Invalid(f"volume {name} has no files that a load into {target.database.name} has kept")
     if volume.node_id != target.node_id:

@@ -206,8 +206,8 @@ def _describe_missing_upgrade(service: Service, kept: Sequence[Volume]) -> str:
     if not originals:
         return problem
     return (
-        f"{problem}. To return to older data by hand, run the `volume copy` that `pyswarm why {originals[0]}` shows "
-        "for it, with --detach, and then deploy the image and the mount of that time"
+        f"{problem}. To return to older data by hand, choose it from `pyswarm volume backups {originals[0]}`, run "
+        f"`pyswarm volume restore --detach --snapshot ID {originals[0]}`, and deploy the image and mount of that time"
     )
 
 
