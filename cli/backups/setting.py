@@ -6,7 +6,7 @@ from pathlib import Path
 
 import click
 
-from cli.app import current_app, show_warning
+from cli.app import show_warning
 from cli.backups.rendering import rendering
 from cli.parsing import text_input
 from pyswarm.api import SetUpBackupsRequest

@@ -191,11 +191,11 @@ def _next_generation(volume: Volume, origin: GenerationOrigin, source: str, at: 
     )
 
 
-def with_kept_data(volume: Volume, name: str, node_id: str) -> Volume:
-    """Return the volume after the node has kept its data as the volume `name`."""
+def with_kept_data(volume: Volume, kept: Volume, node_id: str) -> Volume:
+    """Return the volume after the node has kept its data."""
     if volume.other_data is None or not has_other_data(volume, node_id):
         return volume
-    return replace(volume, other_data=replace(volume.other_data, kept_in=name))
+    return replace(volume, other_data=replace(volume.other_data, kept_in=kept.spec.name, point_id=kept.id))
 
 
 def time_of_data(volume: Volume, node_id: str) -> float:

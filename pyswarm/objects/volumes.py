@@ -186,6 +186,8 @@ class OtherData(Message):
     """The name of the kept volume that has the data by now."""
     went_back_to: float = 0.0
     """After an automatic failover: the time of the replica that took over. The node has the later writes."""
+    point_id: str = ""
+    """The id of the kept volume, unless 0.10.0 recorded it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -363,7 +363,9 @@ def test_backups_are_set_up_taken_listed_and_restored(site: Site, page: Page, tm
         press(dialog, "Close")
 
         link(page, f"{kind}_data").click()
-        backups = page.get_by_role("region", name="Backups").get_by_role("button", name="Restore backup")
+        backups = page.get_by_role("region", name="Restore points").get_by_role(
+            "button", name="Restore backup"
+        )
         expect(backups.first).to_be_visible()
         write("wanted")
         earlier = backups.count()

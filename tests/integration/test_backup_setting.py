@@ -78,9 +78,9 @@ def test_a_redeployed_volume_points_to_the_backups_of_the_removed_one(tmp_path: 
         request = swarm.objects(lambda view: list_request(view, rows, bytes))
         swarm.played.answers[request.verb] = asyncio.run(agent.commands._list_backups(request, None))
         swarm._call(lambda tx: tx.put(replace(tx.view.by_name(Volume, "shop_eu_rows"), node_id="w1")))
-        remedy = f"`pyswarm volume restore --snapshot {old} shop_eu_rows`"
-        assert remedy in swarm("backup", "--now").stderr
-        assert remedy not in swarm("backup", "--now").stderr
+        swarm("backup", "--now")
+        swarm.played.answers[request.verb] = asyncio.run(agent.commands._list_backups(request, None))
+        assert f"--snapshot {old}" in swarm("volume", "restore", "shop_eu_rows", code=1).stderr
 
         # This manager runs no restores.
         chosen = next(b["id"] for b in swarm.played.answers[request.verb] if b["id"].startswith(old))

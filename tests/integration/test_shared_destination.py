@@ -92,7 +92,7 @@ class Site:
 
     def restore(self, backup, writer: str) -> None:
         move = VolumeMove(to="n1", group=self.volume.id, snapshot=backup["id"], series=backup["series"])
-        self.stage._put(replace(self.volume, backups=after_restore(self.volume, move.operation, writer, 0.0)))
+        self.stage._put(replace(self.volume, backups=after_restore(self.volume, move.operation, writer)))
 
     def take_over(self) -> None:
         if is_copy(self.cluster.backup_series):
@@ -112,7 +112,7 @@ async def play(seed: int, steps: int, place) -> None:
 
     async def back_up(site: Site) -> None:
         nonlocal snapshots
-        status = next_backup(site.volume, 0.0, requested=chance.random() < 0.5)
+        status = next_backup(site.volume, 0.0)
         site.stage._put(replace(site.volume, backups=status))
         states.append((site.cluster, site.volume))
         after = await place.back_up(state=site.cluster.backup_series, volume=status.series)

@@ -118,13 +118,12 @@ def test_the_last_whole_moment_outlasts_a_failing_member_and_then_expires_whole(
 
 
 @pytest.mark.extended
-def test_only_the_named_volume_stops_being_provisional(shop, monkeypatch):
+def test_a_requested_backup_chooses_no_volume(shop, monkeypatch):
     monkeypatch.setattr(on_request, "pending_images", lambda *_: ())  # these agents have no images
     shop.swarm("volume", "backup", DATABASE)
     assert len(shop.restore_points()[-1].volumes) == 2
-    assert [bool(shop.volume(name).backups.provisional_until) for name in (DATABASE, FILES)] == [False, True]
     shop.swarm("backup", "--now")
-    assert not shop.volume(FILES).backups.provisional_until and len(shop.restore_points()) == 3
+    assert shop.volume(DATABASE).backups.is_unchosen and len(shop.restore_points()) == 3
 
 
 @pytest.mark.extended

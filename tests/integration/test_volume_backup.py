@@ -149,7 +149,9 @@ async def test_a_new_volume_leaves_the_backups_of_its_predecessor_alone(tmp_path
     good = await _save(backups, lost, data, nullcontext, {"last": "1"}, provisional=True)
     (data / "f").write_text("freshly initialised")
     await _save(backups, new, data, nullcontext, {"last": "1"}, provisional=True)
-    assert await backups.load(new, "latest", tmp_path / "back") == "lost"
+    with pytest.raises(NotFound, match="several volumes"):
+        await backups.load(new, "latest", tmp_path / "back")
+    assert await backups.load(new, good, tmp_path / "back") == "lost"
     assert (tmp_path / "back" / "f").read_text() == "precious"
 
     confirmed = await _save(backups, new, data, nullcontext, {"last": "1"})

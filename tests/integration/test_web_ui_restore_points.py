@@ -129,7 +129,9 @@ def test_a_stack_is_restored_from_the_shown_plan_and_that_is_undone(released, tm
         names = page.get_by_role("region", name="Volumes").locator("a.strong")
         expect(names).to_have_text(["shop_data", "shop_uploads"])
         check(page, "volumes")
-        page.get_by_text("Checkpoints and replaced data: 6 volumes").click()
+        names.first.click()
+        points = page.get_by_role("region", name="Restore points")
+        expect(points.get_by_role("button", name="Restore replaced")).to_have_count(2)
         check_on_phone(page, "kept")
 
 

@@ -179,7 +179,7 @@ async def wait_for_reconnects(controller: Controller, broker: LogBroker) -> None
 
 def record_kept(tx: Transaction, volume: Volume, name: str, node_id: str) -> None:
     """Record that the node has kept replaced data of `volume` as the volume `name`."""
-    if tx.view.by_name(Volume, name) is None:  # the node may have reported it first
+    if (kept := tx.view.by_name(Volume, name)) is None:  # the node may have reported it first
         cause = "replaced" if is_superseded(volume, node_id) else "failover"
         kept = kept_volume(tx.view.new_id(), volume, name, node_id, cause)
         tx.put(
@@ -188,7 +188,7 @@ def record_kept(tx: Transaction, volume: Volume, name: str, node_id: str) -> Non
             )
         )
     if (current := tx.view.get(Volume, volume.id)) and current.other_data:
-        tx.put(with_kept_data(current, name, node_id))
+        tx.put(with_kept_data(current, kept, node_id))
 
 
 def _outdates_work(before: Volume | None, after: Volume | None) -> bool:

@@ -137,9 +137,13 @@ async def return_to_point(
         case VolumeCopy(node_id=node_id) if target.volume and source.volume == target.volume:
             volume = await client.bind(target.volume, node_id)
             home = target.nodes.get(target.volume.node_id)
-            replaced = [ReplacedData(volume, "", home.hostname_or_id, left_id(volume, home.id))] if home else []
+            replaced = (
+                [ReplacedData(volume, "", home.hostname_or_id, left_id(volume, home.id))] if home else []
+            )
         case VolumeCopy():
-            raise Invalid(f"only {wanted.volume} itself can return to what its former home node was left with")
+            raise Invalid(
+                f"only {wanted.volume} itself can return to what its former home node was left with"
+            )
         case _ if target.volume is None or (point is None and source.is_removed):
             raise NotFound(f"no such restore point: see `pyswarm volume backups {wanted.volume or ref}`")
         case _:
@@ -148,7 +152,14 @@ async def return_to_point(
             if wanted.volume and source.volume:
                 backup = replace(backup, volume=source.volume.spec.name)
             restored = await restore_volume(
-                client, target.volume, on_event, backup=str(backup), node=node, only=only, detach=detach, clock=clock
+                client,
+                target.volume,
+                on_event,
+                backup=str(backup),
+                node=node,
+                only=only,
+                detach=detach,
+                clock=clock,
             )
             volume, replaced = restored.volume, restored.replaced
             if restored.became_copy:
@@ -173,7 +184,10 @@ async def _choose(
 
 
 def _check_place(history: History, point: VolumePoint, wanted_node: str) -> None:
-    host, problem = history.nodes.get(point.node_id or ""), f"restore point {point.id[:8]} is on {history.place(point)}"
+    host, problem = (
+        history.nodes.get(point.node_id or ""),
+        f"restore point {point.id[:8]} is on {history.place(point)}",
+    )
     advice = f"choose a backup from `pyswarm volume backups {point.title}` with --snapshot"
     if host is None or host.status.state != NodeState.READY:
         raise Conflict(f"{problem}, which is down: bring it back, or {advice}")

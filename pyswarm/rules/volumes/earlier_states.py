@@ -123,10 +123,12 @@ def choose_point(
         return named[0]
     # Replaced data is a state that the volume has left on purpose, so only its own time or id selects it.
     earlier = [point for point in points if wanted.at is None or point.at <= wanted.at]
-    saved = [point for point in earlier if point.is_latest or point.cause in _LAST_STATES]
-    checkpoints = [point for point in earlier if point.cause == "checkpoint"]
-    candidates = [*saved, *checkpoints] if wanted.at is not None else saved or checkpoints
-    return max(candidates, key=lambda point: (point.is_own, point.at), default=None)
+    saved = [point for point in earlier if point.is_latest or point.cause in ("checkpoint", *_LAST_STATES)]
+
+    def rank(point: VolumePoint) -> tuple[bool, bool, float]:
+        return point.is_own, wanted.at is not None or point.cause != "checkpoint", point.at
+
+    return max(saved, key=rank, default=None)
 
 
 def _refuse_to_guess(points: Sequence[VolumePoint], is_unchosen: bool) -> None:

@@ -50,7 +50,7 @@ def with_same_choice(volume: Volume, volumes: Collection[Volume]) -> list[Volume
         return [volume]
     if not offer.kept_in:
         return [member for member in members(volume, volumes) if member.other_data == offer]
-    # `volume copy` brings back the written members whose kept data is known to be of one restore point.
+    # `volume restore` brings back the written members whose kept data is known to be of one restore point.
     kept_times = {kept.spec.name: kept.kept_at for kept in volumes}
     if not (point := kept_times.get(offer.kept_in)):
         return [volume]

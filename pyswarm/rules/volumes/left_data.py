@@ -49,13 +49,14 @@ def notices(volume: Volume, nodes: Mapping[str, Node], partners: Iterable[Volume
     home, owner = nodes.get(volume.node_id), volume.owner
     if (other := volume.other_data) and home is not None and other.node_id in nodes:
         hosts = {"node": nodes[other.node_id].hostname_or_id, "home": home.hostname_or_id}
+        point = other.kept_in and (other.point_id[:8] or "ID")
         if other.went_back_to:  # the node has fenced itself, so it no longer writes
             moment = format_moment(other.went_back_to)
             return [
                 reason(
                     Code.VOLUME_WENT_BACK,
                     volume=volume.spec.name,
-                    kept=other.kept_in,
+                    kept=point,
                     moment=moment,
                     partners=join(", ", map(mention_name, partners)),
                     **hosts,
@@ -63,7 +64,7 @@ def notices(volume: Volume, nodes: Mapping[str, Node], partners: Iterable[Volume
             ]
         code = Code.VOLUME_DIVERGED if other.is_newer else Code.VOLUME_STARTED_EMPTY
         cut_off = "yes" if may_be_cut_off(nodes[other.node_id]) and not other.kept_in else ""
-        return [reason(code, volume=volume.spec.name, kept=other.kept_in, cut_off=cut_off, **hosts)]
+        return [reason(code, volume=volume.spec.name, kept=point, cut_off=cut_off, **hosts)]
     return [
         reason(
             Code.REPLICA_STARTED_EMPTY,

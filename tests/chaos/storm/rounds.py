@@ -280,16 +280,19 @@ class Storm:
     def _replace_data(self, *command: str) -> list[str]:
         """Run a restore or copy, and return the kept volumes that it names."""
         done = self._swarm.run_cli(*command)
-        kept = re.findall(r"is kept in volume ([\w.-]*\w)", done.stderr)
+        ids = tuple(re.findall(r"is in restore point (\w+)", done.stderr))
+        kept = [volume.spec.name for volume in self._list_volumes() if volume.id.startswith(ids)]
         assert done.returncode == 0, done.stderr
         assert kept, done.stderr
         return kept
 
     def _read_advice(self, service: str, kept: Sequence[str]) -> list[str]:
-        """Return one of the commands that `pyswarm why` gives for these kept volumes. Each brings back all of them."""
-        answers = " ".join(self._swarm.cli("why", name, ok=False) for name in kept)
-        advised = [command.split() for command in re.findall(r"`pyswarm\s+(volume\s+copy[^`]+)`", answers)]
-        assert sorted(command[-1] for command in advised) == sorted(stack.VOLUMES[service]), answers
+        """Return the command that returns to one of these kept volumes. Each brings back all of them."""
+        advised = [
+            ["volume", "restore", "--snapshot", point.id[:8], point.spec.labels["pyswarm.kept-of"]]
+            for point in map(self._volume, kept)
+        ]
+        assert sorted(command[-1] for command in advised) == sorted(stack.VOLUMES[service]), advised
         return self._rng.choice(advised)
 
     def _follow_advice(self, service: str, kept: Sequence[str]) -> list[str]:

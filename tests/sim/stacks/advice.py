@@ -80,6 +80,13 @@ def _find_advice(team: Team, missing: set[int]) -> Iterator[str]:
                     rows = storage.disks.get(node, {}).get(volume.spec.name, ())
                     if node != volume.node_id and missing & set(rows):
                         yield command
+            case ["volume", "restore", "--snapshot", id, ref]:
+                for kept in list(team.cluster.server.world.volumes.values()):
+                    rows = missing & set(storage.disks.get(kept.node_id, {}).get(kept.spec.name, ()))
+                    if rows and kept.id.startswith(id):
+                        target = database.volumes[storage.ledger.writes[max(rows)].path]
+                        if [volume.spec.name for volume in _find_volumes(team, ref)] == [target]:
+                            yield command
             case ["volume", "copy", ref, *targets] | ["mount", ref, *targets]:
                 for volume in _find_volumes(team, ref):
                     name = volume.spec.name

@@ -15,7 +15,7 @@ from tests.sim.stacks.project import DATA, STACK
 
 _MAY_STILL_WORK = re.compile(r"may still|may overlap|still be (running|working|writing)")
 _LEAVES_DATA = re.compile(
-    r"stays (in|on)|is kept in|starts? empty|with an empty|without its earlier|lacks newer"
+    r"stays (in|on)|is kept in|is in (a )?restore point|starts? empty|with an empty|without its earlier|lacks newer"
 )
 _STAYS = re.compile(r"stays in volume (\S+)(?: on \w+)?\. (?:[\w ]+\. )?To use it again, put the \w+ back")
 _REPLACES_DATA = re.compile(
@@ -45,6 +45,7 @@ class DataModel:
         self._recent += f" {text}"
         self._expects_loss |= bool(_LEAVES_DATA.search(text))
         self.advice += re.findall(r"`pyswarm (volume (?:copy|update --node) \S+ [^\s`]+)`", text)
+        self.advice += re.findall(r"`pyswarm (volume restore --snapshot \S+ [^\s`]+)`", text)
         left = _STAYS.findall(text)
         self.advice += (f"mount {volume}" for volume in left)
         self._disposable.update(

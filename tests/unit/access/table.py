@@ -514,7 +514,7 @@ WEB = (
     Web("- + ? + + - -", "POST /api/volumes/$volume/fail-over", {"node": "$worker"}, fails="while its node is up"),
     Web("- + ? + + - -", "POST /api/volumes/$volume/restore", {"node": "$node"}, fails="has no backups"),
     Web("- + ? + + - -", "POST /api/volumes/$volume/backup", fails="has no backups"),
-    Web("- + ? + + - -", "GET /api/volumes/$volume/backups", fails="no `backup` setting"),
+    Web("- + ? + + - -", "GET /api/volumes/$volume/backups"),
     Web("- + ? + + - -", "WS /api/volumes/$volume/backups/new", to_the_end=True, fails="has no backups"),
     Web("- + ? + + - -", "WS /api/volumes/$volume/backups/restore?backup=latest", to_the_end=True, fails="no backups"),
     Web("- - - + + - -", "POST /api/volumes", {"name": "in_no_stack"}),

@@ -45,7 +45,7 @@ async def after_restore(tmp_path, db="image=a:1 restart.condition=none", risks=(
     tasks = [replace(task, status=TaskStatus(state=TaskState.STARTING)) for task in view.tasks()]
     objects = [replace(obj, meta=Meta()) for obj in (*view.nodes(), *services, *tasks, volume)]
     restoring = replace(volume, move=VolumeMove(to="n1", group=volume.id, snapshot="latest"))
-    events, replaced = asyncio.Queue(), [ReplacedData(volume, kept_in="data.kept-1")]
+    events, replaced = asyncio.Queue(), [ReplacedData(volume, kept_in="data.kept-1", point_id="k1")]
     with CliManager(tmp_path, objects=objects) as manager:
         async with Client.local(tmp_path / "pyswarm.sock") as client:
             client.consent = Consent(warn=print)
@@ -71,7 +71,7 @@ async def test_a_service_that_fails_on_the_data_is_an_error_that_names_the_kept_
         await events.get()
         manager.report(task, TaskStatus(state=TaskState.FAILED, err="task: non-zero exit (1)"))
         with pytest.raises(
-            NotConverged, match=r"(?s)data is in place.*service db.*`pyswarm volume copy data.kept-1 data`"
+            NotConverged, match=r"(?s)data is in place.*service db.*`pyswarm volume restore --snapshot k1 data`"
         ):
             await waiting
 
@@ -120,5 +120,5 @@ async def test_a_failure_that_the_leader_has_foreseen_is_not_awaited(tmp_path):
         RiskCode.DATABASE_VERSION_MISMATCH, "db would be down. Upgrade it", service="db", files="15"
     )
     async with after_restore(tmp_path, risks=[risk]) as (_, _, _, waiting):
-        with pytest.raises(NotConverged, match=r"(?s)data is in place.*Upgrade it.*volume copy"):
+        with pytest.raises(NotConverged, match=r"(?s)data is in place.*Upgrade it.*volume restore"):
             await asyncio.wait_for(waiting, 10)

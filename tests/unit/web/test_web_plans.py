@@ -242,7 +242,7 @@ async def test_a_volumes_status_follows_its_services(tmp_path):
         db, data = ui.manager.objects(lambda view: (view.service_named("db"), view.by_name(Volume, "data")))
         async with following_state(ui) as wait_for_state:
             status = (await wait_for_state(lambda state: "volume/kept" in state["status"]))["status"]
-            assert status["volume/kept"] == {"display_name": "data.kept-1", "services": [], "is_kept": True}
+            assert status["volume/kept"] == {"display_name": "data", "services": [], "is_kept": True}
             assert status[f"volume/{data.id}"]["services"] == [db.id]
             ui.manager.note(
                 db, spec=with_container(db.spec, mounts=(Mount(source="data.kept-1", target="/d"),))

@@ -7,12 +7,10 @@ import pytest
 from manager.data.replicas.replication import (
     backups_due,
     due,
-    next_backup,
     replica_shortfall,
     retry_delay,
 )
 from manager.data.risks.notes import notes_on_spread_volumes, volume_warnings
-from manager.mounts.backup_series import PROVISIONAL_PERIOD
 from pyswarm.objects import Service, Volume
 from pyswarm.specs import BackupSpec, VolumeSpec
 from tests.golden.stage import Stage
@@ -112,11 +110,3 @@ def test_a_deploy_warns_if_each_node_gets_its_own_volume(words: str, first: str,
         notes += "".join(volume_warnings(stage.view, [service]))
         assert warnings in notes and bool(warnings) == bool(notes), notes
         stage.do("new-leader")
-
-
-def test_only_scheduled_backups_of_a_new_volume_are_provisional() -> None:
-    new = Volume(id="v")
-    first = next_backup(new, 100.0)
-    assert (first.series, first.provisional_until) == ("v", 100.0 + PROVISIONAL_PERIOD)
-    assert next_backup(replace(new, backups=first), 200.0).provisional_until == first.provisional_until
-    assert not next_backup(replace(new, backups=first), 200.0, requested=True).provisional_until

@@ -94,7 +94,7 @@ def copy_back(stage):
         (False, "update --node n1 data", lambda stage: stage.do("bind data n1")),
         (False, "update --node n2 data", lambda stage: stage.do("bind data n2")),
         (True, "update --node n2 data", lambda stage: stage.do("bind data n2")),
-        (True, "copy data.kept-1 data", copy_back),
+        (True, "restore --snapshot", copy_back),
     ],
 )
 def test_newer_data_shows_until_the_user_has_chosen(is_kept, command, choose):
@@ -152,7 +152,7 @@ def failover_sentences(answer):
         ((), "update --node n1 data", lambda stage: stage.do("bind data n1")),
         ((), "update --node n2 data", lambda stage: stage.do("bind data n2")),
         (("data", "wal"), "update --node n2 data", lambda stage: stage.do("bind data n2")),
-        (("data", "wal"), "copy data.kept-1 data", copy_back),
+        (("data", "wal"), "restore --snapshot", copy_back),
     ],
 )
 def test_a_failover_has_one_notice_whose_commands_settle_the_group(kept, command, choose):

@@ -73,8 +73,8 @@ def test_another_engine_returns_to_its_last_copy():
 
 @pytest.mark.parametrize(
     "newest",
-    [point(200, "replaced"), point(200, is_provisional=True), point(200, removed_at=250)],
-    ids=["replaced", "provisional", "removed"],
+    [point(200, "replaced"), point(200, removed_at=250)],
+    ids=["replaced", "removed"],
 )
 def test_some_moments_are_chosen_only_by_their_own_time(newest):
     assert [goal(past(point(100), newest), at=at).at for at in (0, 200)] == [100, 200]
@@ -84,14 +84,16 @@ def of_generation(generation, point):
     return replace(point, volumes=tuple(replace(v, generation=generation) for v in point.volumes))
 
 
-def test_the_log_and_checkpoints_of_an_empty_stand_in_are_not_the_newest_data():
+def test_a_restore_does_not_guess_between_a_lost_volume_and_its_successor():
     emptied = past(
         of_generation("lost", point(100)),
         of_generation("empty", point(200, is_provisional=True)),
         of_generation("empty", point(250, "checkpoint")),
         ranges=[replace(log(100, 150), generation="lost"), replace(log(200, 300), generation="empty")],
     )
-    assert sources(emptied, DB, replace(FILES, began_at=190)) == [
+    with pytest.raises(Conflict, match=r"(?s)00:02:30 UTC.*00:05:00 UTC"):
+        goal(emptied)
+    assert sources(emptied, DB, replace(FILES, began_at=190), at=150) == [
         ("db100", 150),
         ("files100", 101, "too old"),
     ]
