@@ -76,7 +76,9 @@ def _other_data(problem: str) -> Template:
         "stays on {node}. To use that data once {node} is up, run `pyswarm volume update --node {node} {volume}`, "
         "unless `pyswarm why {volume}` shows it in a restore point by then"
     )
-    in_kept = "is in a restore point. To use that data, run `pyswarm volume restore --snapshot {kept} {volume}`"
+    in_kept = (
+        "is in a restore point. To use that data, run `pyswarm volume restore --snapshot {kept} {volume}`"
+    )
     keep = "To keep the present data, run `pyswarm volume update --node {home} {volume}`"
     group = ". Either choice also applies to {partners}, which failed over with it"
     return lambda fields: (

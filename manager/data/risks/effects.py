@@ -11,7 +11,7 @@ from pyswarm.identity.mentions import about
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.identity.workloads import keeps_anonymous_volumes
 from pyswarm.objects import SLOT_OF_LABEL, Service, Volume
-from pyswarm.objects.volume_operations import Copy, Load, Restore
+from pyswarm.objects.volume_operations import Copy, Load, Move, Restore
 from pyswarm.plumbing.grouping import group_by
 from pyswarm.rules.tasks.states import live
 from pyswarm.rules.volumes.data_loss import anonymous_paths, mounted_names
@@ -22,10 +22,17 @@ from pyswarm.status.phrases import Phrase, phrase
 
 
 def describe_deletions(staged: Staged) -> Iterator[Draft]:
+    restorable = {volume.id for volume in staged.deleted(Volume) if not is_kept(volume)}
     for volume in sorted([*staged.deleted(Volume), *_list_of_previews(staged)], key=display_name):
         if mounts_device(volume.spec):
             yield Draft("goes", _title(volume))
             yield Draft("stays", phrase("The data in the device or share that {} mounts", quote_name(volume)))
+        elif volume.id in restorable:
+            yield Draft(
+                "goes",
+                phrase("{}, whose data stays as a restore point for seven days", _title(volume)),
+                volume,
+            )
         else:
             yield Draft("goes", phrase("{} and its data on all nodes, for good", _title(volume)), volume)
         if volume.backups.at:
@@ -61,28 +68,38 @@ def describe_discarded_data(staged: Staged) -> Iterator[Draft]:
 def describe_transfers(staged: Staged) -> Iterator[Draft]:
     """Describe the moves and restores that begin."""
     view, begun = staged.view, list[Volume]()
-    for before, volume in staged.updated(Volume):
+    for before, volume in staged.changed(Volume):
+        if volume is None:
+            continue
         move, name = volume.move, quote_name(volume)
-        if move is None and before.move is not None:
+        earlier = before and before.move
+        if move is None and earlier:
             yield Draft("changes", phrase("The move or restore of {} is cancelled", name))
-        if move is None or move == before.move or isinstance(move.operation, Copy | Load):
+        if move is None or move == earlier or isinstance(move.operation, Load):
             continue
         begun.append(volume)
         target = view.hostname(move.to)
-        if not isinstance(restore := move.operation, Restore):
+        if isinstance(move.operation, Move):
             yield Draft("changes", phrase("{} moves to `{}`", _title(volume), target), volume)
             continue
-        saved_at = restore.expected_time
-        age = f" of {human.ago(saved_at, staged.tx.now).lower()}" if saved_at else ""
-        yield Draft(
-            "changes", phrase("{} gets the data of the backup{}, on `{}`", _title(volume), age, target)
-        )
-        if view.is_ready(volume.node_id):
-            yield Draft("stays", phrase("The present data of {}, as a separate volume", name), volume)
+        data = _describe_source(staged, move.operation)
+        yield Draft("changes", phrase("{} gets the data of {}, on `{}`", _title(volume), data, target))
+        if before and view.is_ready(before.node_id):
+            yield Draft("stays", phrase("The present data of {}, as a restore point", name), volume)
     if services := _list_services(view, begun):
         is_restore = any(volume.gets_new_data for volume in begun)
         reason = "for a restart with the restored data" if is_restore else "for the last step of the copy"
         yield Draft("pauses", phrase("{}, {}", list_names(services), reason))
+
+
+def _describe_source(staged: Staged, operation: Restore | Copy) -> Phrase | str:
+    if isinstance(operation, Restore):
+        saved_at = operation.expected_time
+        return "the backup" + (f" of {human.ago(saved_at, staged.tx.now).lower()}" if saved_at else "")
+    source = staged.view.by_name(Volume, operation.source)
+    if source and is_kept(source):
+        return f"the restore point of {human.ago(source.kept_at, staged.tx.now).lower()}"
+    return quote_name(source) if source else "another volume"
 
 
 def describe_new_homes(staged: Staged) -> Iterator[Draft]:

@@ -281,7 +281,11 @@ class Storm:
         """Run a restore or copy, and return the kept volumes that it names."""
         done = self._swarm.run_cli(*command)
         ids = tuple(re.findall(r"is in restore point (\w+)", done.stderr))
-        kept = [volume.spec.name for volume in self._list_volumes() if volume.id.startswith(ids)]
+        kept = [
+            volume.spec.name
+            for volume in self._swarm.ask(lambda client: client.volumes())
+            if volume.id.startswith(ids)
+        ]
         assert done.returncode == 0, done.stderr
         assert kept, done.stderr
         return kept

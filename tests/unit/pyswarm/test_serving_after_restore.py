@@ -71,7 +71,8 @@ async def test_a_service_that_fails_on_the_data_is_an_error_that_names_the_kept_
         await events.get()
         manager.report(task, TaskStatus(state=TaskState.FAILED, err="task: non-zero exit (1)"))
         with pytest.raises(
-            NotConverged, match=r"(?s)data is in place.*service db.*`pyswarm volume restore --snapshot k1 data`"
+            NotConverged,
+            match=r"(?s)data is in place.*service db.*`pyswarm volume restore --snapshot k1 data`",
         ):
             await waiting
 

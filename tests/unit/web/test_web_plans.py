@@ -132,7 +132,7 @@ async def test_a_failover_and_a_restore_name_the_whole_group(tmp_path):
             assert any(line.startswith(start) for line in await plan(ui, request, {"node": "n2"}))
         ui.manager.note(stage.view.node("n1"), status=stage.view.node("n2").status)
         request = "GET /api/volumes/data/backups/restore?backup=latest&only="
-        assert "stays: The present data of `logs`, as a separate volume (50MiB on `n1`" in str(
+        assert "stays: The present data of `logs`, as a restore point (50MiB on `n1`" in str(
             await plan(ui, request)
         )
         assert "`logs`" not in str(await plan(ui, f"{request}true"))
@@ -144,7 +144,9 @@ async def test_removing_a_volume_says_its_size_now(tmp_path):
     ) as ui:
         for size, text in ((8192, "8KiB"), (50 * MIB, "50MiB"), (Unavailable("no answer"), "size unknown")):
             ui.manager.played.answers["volume.measure"] = size
-            expected = f"goes: Volume `data` and its data on all nodes, for good ({text} on `n1`)"
+            expected = (
+                f"goes: Volume `data`, whose data stays as a restore point for seven days ({text} on `n1`)"
+            )
             assert await plan(ui, "DELETE /api/volumes/data") == [expected]
 
 

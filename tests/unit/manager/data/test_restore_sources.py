@@ -116,7 +116,9 @@ async def test_the_volumes_of_a_service_are_restored_from_their_counterparts(res
     }
     target = started["staging_db"]
     assert not target.move.any_stack
-    assert after_restore(target, replace(target.operation, series="A"), "x") == VolumeBackups(series=target.id)
+    assert after_restore(target, replace(target.operation, series="A"), "x") == VolumeBackups(
+        series=target.id
+    )
 
 
 @pytest.mark.parametrize(("snapshot", "only"), [("shop_db:latest", True), ("shop_wal:latest", False)])

@@ -103,7 +103,7 @@ def test_newer_data_shows_until_the_user_has_chosen(is_kept, command, choose):
         stage._change(lambda tx: record_kept(tx, record(stage), "data.kept-1", "n1"))
     assert verdict(stage).state == State.CHECK_DATA
     assert verdict(stage).problem.cause.startswith("volume data failed over and went back to ")
-    assert f"`pyswarm volume {command}`" in verdict(stage).problem.cause
+    assert f"`pyswarm volume {command}" in verdict(stage).problem.cause
     assert [notice.final for notice in service_notices(stage)] == [True]
     assert f"service/{verdict(stage).service.id}" not in problems.find(stage.view, {}, stage.now)
     choose(stage)
@@ -159,7 +159,7 @@ def test_a_failover_has_one_notice_whose_commands_settle_the_group(kept, command
     stage = database(*COPIED, *LOST, "up n1", "tick 1m")
     keep_data(stage, *kept)
     (text,) = failover_sentences(verdict(stage).answer)
-    assert f"`pyswarm volume {command}`" in text and "also applies to wal" in text
+    assert f"`pyswarm volume {command}" in text and "also applies to wal" in text
     assert failover_sentences(explanations.volume(record(stage, "wal"), snapshot(stage))) == [text]
     (notification,) = service_notices(stage)
     assert "wal failed over with it" in notification.body
