@@ -6,6 +6,7 @@ from urllib.parse import urljoin
 import pytest
 from playwright.sync_api import expect
 
+from manager.data.restore_points.removal import delete_volume
 from pyswarm.errors import Unavailable
 from pyswarm.objects import Cluster, Volume
 from pyswarm.specs import BackupSpec, VolumeSpec
@@ -78,6 +79,20 @@ def test_an_error_ends_with_its_cause(run_dir, page, path, verb, answer, shown):
         manager.played.answers[verb] = answer
         expect(page.get_by_text(shown)).to_be_visible()
         expect(page.get_by_text("it is away")).to_be_hidden()
+
+
+def test_a_removed_volume_is_found_and_restored(run_dir, page):
+    with manager_of(run_dir, DATA) as manager:
+        manager.played.answers["volume.copies"] = []
+        manager._call(lambda tx: delete_volume(tx, tx.view.by_name(Volume, "data")))
+        visit(page, "/volumes")
+        page.get_by_role("region", name="Removed volumes").get_by_role("link", name="data").click()
+        page.get_by_role("button", name="Restore removed").click()
+        expect(page.get_by_role("dialog")).to_contain_text("gets the data of the restore point")
+        check(page, "removed-volume")
+        page.get_by_role("dialog").get_by_role("button", name="Restore", exact=True).click()
+        manager.wait_for(lambda view: view.by_name(Volume, "data"))
+        visit(page, "/")
 
 
 @pytest.mark.parametrize("script", ["cluster.js", "networks.js"])

@@ -323,7 +323,9 @@ def test_every_command_that_reads_a_volume_takes_its_short_name(shop, monkeypatc
     monkeypatch.setattr(app, "_resolve_arguments", stop_after_resolving)
     for words, command, param in volume_parameters():
         # The others name a new volume, one of Docker's, or one whose data they delete.
-        if words in (("volume", "create"), ("migrate",), ("why",)) or getattr(param, "deletes", False):
+        if words in (("volume", "create"), ("volume", "purge"), ("migrate",), ("why",)) or getattr(
+            param, "deletes", False
+        ):
             continue
         arguments = [
             p for p in command.params if isinstance(p, click.Argument) and (p.required or p is param)
