@@ -1,4 +1,5 @@
-"""Brings back the rows that the database no longer serves, with the commands that pyswarm's messages gave."""
+"""Brings back the rows that the database no longer serves, with the commands that pyswarm's messages gave, or from
+the restore points that it lists."""
 
 import re
 from collections.abc import Iterator
@@ -69,7 +70,8 @@ def _gather_volumes(team: Team) -> None:
 
 
 def _find_advice(team: Team, missing: set[int]) -> Iterator[str]:
-    """Yield the advised commands whose source has some of these rows: the copies, newest first, and then the others.
+    """Yield the advised commands whose source has some of these rows: the copies, newest first, then the others,
+    and last the restores of the listed restore points.
 
     If the database has got another volume since the message, that one is the target of a copy."""
     storage, database = team.outside.storage, team.outside.database()
@@ -94,9 +96,11 @@ def _find_advice(team: Team, missing: set[int]) -> Iterator[str]:
                         target = database.volumes[storage.ledger.writes[max(rows)].path]
                         meant = [v.spec.name for ref in (ref, *targets) for v in _find_volumes(team, ref)]
                         yield command if meant == [name, target] else f"volume copy {name} {target}"
-    for name, rows in team.undo.read_listed(missing).items():
-        if rows := rows & missing:
-            yield f"volume copy {name} {database.volumes[storage.ledger.writes[max(rows)].path]}"
+    for point in team.undo.list_points(missing, team.user):
+        if rows := missing.intersection(point.rows):
+            target = database.volumes[storage.ledger.writes[max(rows)].path]
+            source = f"--from-volume {point.volume} " * (point.volume != target)
+            yield f"volume restore {source}--snapshot {point.id} {target}"
 
 
 def _find_volumes(team: Team, ref: str) -> list:

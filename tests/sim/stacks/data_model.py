@@ -67,6 +67,11 @@ class DataModel:
         databases = (c for c in self._outside.containers if c.volumes and c.serves)
         return {row for database in databases for rows in database.content().values() for row in rows}
 
+    def lasting_rows(self) -> set[int]:
+        """Return the served rows that must outlast their task."""
+        self._give_up_disposable()
+        return self._ledger.owed & self.served()
+
     def missing(self) -> set[int]:
         return self._ledger.owed - self.served()
 

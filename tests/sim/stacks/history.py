@@ -10,7 +10,7 @@ from functools import partial
 from pathlib import Path
 from random import Random
 from types import SimpleNamespace
-from unittest.mock import AsyncMock, patch
+from unittest.mock import AsyncMock, Mock, patch
 
 from deployer import git_job
 from manager.core.child_process import Finished
@@ -99,17 +99,22 @@ EVENTS = (
     | {actions.mount_disk_late: 0, actions.deploy_older_file: 0}
 )
 DATA_FEATURES = ("named volume", "cluster backups", "copies", "failover", "pre_deploy", "canary")
-DATA_ACTIONS = volume_actions.ACTIONS | {
-    actions.cut_power: 4,
-    actions.partition: 4,
-    actions.repair: 2,
-    actions.name_volume: 2,
-    actions.rename: 3,
-    actions.deploy_slow_migration: 2,
-    actions.deploy_bad_canary: 1,
-    actions.roll_back: 1,
-    actions.drain: 1,
-}
+DATA_ACTIONS = (
+    volume_actions.ACTIONS
+    | recovery_actions.UNDOS
+    | {
+        recovery_actions.let_data_expire: 1,
+        actions.cut_power: 4,
+        actions.partition: 4,
+        actions.repair: 2,
+        actions.name_volume: 2,
+        actions.rename: 3,
+        actions.deploy_slow_migration: 2,
+        actions.deploy_bad_canary: 1,
+        actions.roll_back: 1,
+        actions.drain: 1,
+    }
+)
 _LOSSES = actions.cut_power, actions.partition
 SEQUELS = {
     actions.rename: (volume_actions.copy_left_data,),
@@ -357,6 +362,7 @@ def _fakes(team: Team) -> dict[str, object]:
         "cli.releases.run.terminals": lambda: False,
         "cli.releases.run.RandomIds": lambda: team.cluster.ids,
         "node_agent.volumes.kept.RandomIds": lambda: SimpleNamespace(new_id=lambda: f"{next(numbers):04}"),
+        "node_agent.volumes.kept.log": Mock(),
         "cli.compose.run.time": SimpleNamespace(monotonic=team.terminal.loop.time),
         "manager.users.passwords.digest": str.encode,
     }

@@ -17,7 +17,7 @@ from manager.auth import permissions, rbac
 from manager.data.replicas import failover as volume_failover
 from manager.data.requests import changes as volume_changes
 from manager.data.requests.restore_members import members_to_restore
-from manager.data.restore_points import checkpoints, expiry, replaced
+from manager.data.restore_points import checkpoints, expiry, inventory, removal, replaced
 from manager.data.risks import operation_risks as volume_risks
 from manager.data.risks import password_risks
 from manager.data.volumes import left_data
@@ -30,11 +30,13 @@ from manager.releases.git import sources as git_sources
 from manager.scheduler.scheduler import Scheduler
 from manager.services import desired, scaling
 from manager.services.rollouts import canary, update
+from manager.stacks import removal as object_removal
 from manager.startup import bootstrap
 from manager.tasks import records as task_records
 from manager.tasks import slots, stop_order
 from node_admin.backups import recovery
 from node_agent.task_storage.disks import rules as disk_rules
+from node_agent.volumes.uses import VolumeUses
 from pyswarm.api import ALL_RISKS
 from pyswarm.client import Client
 from pyswarm.diagnosis import backup_protection
@@ -46,7 +48,7 @@ from pyswarm.rules.services import jobs
 from pyswarm.rules.services.canary import versions
 from pyswarm.rules.services.convergence import progress
 from pyswarm.rules.tasks import restarts, startup
-from pyswarm.rules.volumes import generations, volume_writers
+from pyswarm.rules.volumes import earlier_states, generations, volume_writers
 from pyswarm.status import risks
 from pyswarm.transport.consent import Consent
 from tests.sim.stacks import guards
@@ -78,7 +80,13 @@ from tests.sim.stacks.history import (
     Step,
 )
 from tests.sim.stacks.previews import deploy_preview, let_previews_expire, remove_preview
-from tests.sim.stacks.recovery_actions import let_data_expire, recover_fully, roll_back_with_data
+from tests.sim.stacks.recovery_actions import (
+    DAY,
+    let_data_expire,
+    recover_fully,
+    remove_with_volumes,
+    roll_back_with_data,
+)
 from tests.sim.stacks.risky_actions import (
     close_port_with_a_crash,
     deploy_database_port,
@@ -89,6 +97,7 @@ from tests.sim.stacks.risky_actions import (
 from tests.sim.stacks.team import Answer
 from tests.sim.stacks.volume_actions import (
     copy_left_data,
+    fill_disk,
     fill_staging,
     move_volume,
     pin_database,
@@ -193,7 +202,46 @@ def _keep_acceptance(source, idle=git_sources.idle):
     return replace(idle(source), accepted_risks=source.accepted_risks)
 
 
+def _forget_all(tx, node_id, expected, found, correct=inventory._correct):
+    correct(tx, node_id, expected, ())
+
+
+_UNDONE_REMOVAL = History(("named volume",), (Step(remove_with_volumes, 1),))
+_DISCARDED_VOLUME = History(("disposable volumes",), (Step(rename),))
+_FULL_DISK = History(("disposable volumes",), (Step(rename), Step(fill_disk)))
+UNLISTED = "neither live nor in a listed restore point"
 DATA_MUTANTS = {
+    "a removal is for good": Mutant(
+        object_removal,
+        "delete_volume",
+        lambda tx, volume, for_good: removal.delete_volume(tx, volume, for_good=True),
+        UNLISTED,
+        _UNDONE_REMOVAL,
+    ),
+    "a restore point expires early": Mutant(removal, "lifetime", _always(5 * DAY), UNLISTED, _UNDONE_REMOVAL),
+    "the inventory forgets a restore point": Mutant(
+        inventory,
+        "_correct",
+        _forget_all,
+        UNLISTED,
+        History(("cluster backups",), (Step(restore, 3), Step(move_volume))),
+    ),
+    "the inventory overlooks what a node has kept": Mutant(
+        inventory, "record_reported", _always(None), UNLISTED, _DISCARDED_VOLUME
+    ),
+    "the listing leaves out a former home node": Mutant(
+        earlier_states,
+        "_describe_others",
+        _always(()),
+        UNLISTED,
+        History((), (Step(cut_power), Step(reassign_volumes))),
+    ),
+    "a restore point that has given way stays listed": Mutant(
+        inventory, "forget_point", _always(None), "their nodes lack them", _FULL_DISK
+    ),
+    "a task's anonymous volume is deleted with it": Mutant(
+        VolumeUses, "discard", lambda uses, name, *_, **__: uses.delete(name), UNLISTED, _DISCARDED_VOLUME
+    ),
     "an older file ends replicas and backups": Mutant(
         kept_protection,
         "keep_volume_protection",

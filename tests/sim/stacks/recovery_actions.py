@@ -92,17 +92,71 @@ def refresh_staging(team: Team, rng: Random):
 
 
 def remove_with_volumes(team: Team, rng: Random):
-    """Remove the stack with its data, and bring it back from a backup, or else from its files."""
+    _remove_and_restore(team, rng, "--volumes")
+
+
+def remove_without_volumes(team: Team, rng: Random):
+    _remove_and_restore(team, rng, "")
+
+
+def _remove_and_restore(team: Team, rng: Random, flags: str) -> None:
+    """Remove the stack, and bring it back from its restore point, or else from its files."""
     team.release_promises(*team.model.promises)
-    if volume_actions.run_removal(team, f"stack rm --volumes {STACK}", team.user).code == 0:
+    team.previews.release()
+    rows = team.data.lasting_rows()
+    removal = volume_actions.run_removal(team, f"stack rm {flags} {STACK}", team.user)
+    require("refusal", "--accept" not in removal.text, f"a removal needs an acceptance: {removal.text}")
+    if removal.code == 0 and flags and not team.overlapped:
         left = [volume.spec.name for volume in team.own_volumes()]
         require("effect", not left, f"`stack rm --volumes` leaves {left}")
-    team.check()
+    _wait_before_undo(team, rng)
     could_restore = team.is_whole() and bool(_list_points(team))
     if (result := _restore(team, f"stack restore {STACK}")).code != 0:
         is_excused = result.refused or "data was replaced" in result.text or not could_restore
         require("listed", is_excused, f"a removed stack does not come back: {result.text}")
         actions.deploy_files(team)
+    elif removal.code == 0:
+        _require_live(team, rows, "`stack restore`")
+
+
+def undo_volume_removal(team: Team, rng: Random):
+    """Remove the database and then its volumes, restore those, and deploy the database again."""
+    if (database := team.outside.database()) is None:
+        return False
+    rows, names = team.data.lasting_rows(), set(database.volumes.values())
+    actions.release(team, f"service rm {database.service}")
+    team.terminal.wait(rng.choice((0.0, 10.0)))
+    names &= {volume.spec.name for volume in team.own_volumes()}
+    if names and rng.random() < 0.7:
+        volume_actions.run_removal(team, f"volume rm {' '.join(sorted(names))}", team.user)
+    else:
+        volume_actions.run_removal(team, "volume prune --force --all", ADMIN)
+    _wait_before_undo(team, rng)
+    for name in sorted(names):
+        if name not in {
+            volume.spec.name for volume in team.own_volumes()
+        }:  # it may come back with another one
+            result = team.run(f"volume restore {name}")
+            is_back = result.code == 0 or not team.is_whole()
+            require("undo", is_back, f"the removed volume {name} does not come back: {result.text}")
+    if actions.deploy_files(team).code == 0:
+        _require_live(team, rows, "`volume restore`")
+    return True
+
+
+def _wait_before_undo(team: Team, rng: Random) -> None:
+    if rng.random() < 0.5:
+        let_six_days_pass(team, rng)
+    team.check()
+
+
+def _require_live(team: Team, rows: set[int], command: str) -> None:
+    if rows and team.is_whole():
+        team.terminal.wait(10.0)
+        lacking = rows - team.data.served()
+        described = team.outside.storage.ledger.describe(lacking)
+        require("undo", not lacking, f"{command} does not bring back the removed {described}")
+        team.cluster.rules.exercised.add(f"undo: {command}")
 
 
 def remove_database_volume(team: Team, rng: Random):
@@ -165,7 +219,8 @@ def _works(team: Team, at: float) -> bool:
 
 
 RESTORES = {restore_stack: 6, undo_restore: 2, roll_back_with_data: 3}
-COMMANDS = RESTORES | {remove_with_volumes: 1, remove_database_volume: 0.5, refresh_staging: 0}
+UNDOS = {remove_with_volumes: 1.5, remove_without_volumes: 1, undo_volume_removal: 1.5}
+COMMANDS = RESTORES | UNDOS | {remove_database_volume: 0.5, refresh_staging: 0}
 RELEASES = {actions.deploy: 4, actions.deploy_broken: 2}
 ACTIONS = (
     COMMANDS
@@ -177,7 +232,12 @@ ACTIONS = (
         volume_actions.move_volume: 1,
         actions.rename: 0.5,
     }
-    | {actions.cut_power: 1, actions.partition: 1, actions.repair: 2}
+    | {actions.cut_power: 1, actions.partition: 1, actions.repair: 2, volume_actions.fill_disk: 1}
 )
-FAULTS = actions.FAULTS | {kill_client: 3, actions.interrupt: 2, let_data_expire: 1}
+FAULTS = actions.FAULTS | {
+    kill_client: 3,
+    actions.interrupt: 2,
+    let_data_expire: 1,
+    volume_actions.fill_disk: 1,
+}
 """The weight of each action, and of what strikes during a command."""

@@ -241,7 +241,7 @@ class Team:
         self.reach.check()
         self.reach.check_tables(sorted(self.cluster.agents.keys() - self.cluster.lost_nodes()))
         self.previews.check(began)
-        self.undo.check()
+        self.undo.check(self.user)
         self.data.check()
         self.recovery.check_files()
         if self.outside.storage.snapshots:

@@ -154,9 +154,14 @@ TOUR = (
             Step(volume_actions.remove_volume),
         ),
     ),
-    *(
-        History((), (*repeat(volume_actions.move_volume, 0, 1, 5), Step(volume_actions.purge, seed)))
-        for seed in (0, 1, 5)
+    History(
+        (),
+        (
+            *repeat(volume_actions.move_volume, 0, 1, 5),
+            Step(volume_actions.purge, 0),
+            Step(volume_actions.move_volume),
+            Step(volume_actions.purge, 5),
+        ),
     ),
     History(
         ("known database",),
@@ -206,6 +211,15 @@ def test_a_database_waits_for_a_disk_that_is_mounted_late(seed: int) -> None:
     outcome = passed(History(("named volume",), (Step(actions.mount_disk_late, seed),)))
     assert "disk: a database waits, and starts by itself" in outcome.exercised
     assert any("notification: Resolved: Service" in line for line in outcome.log)
+
+
+@pytest.mark.sim
+@pytest.mark.parametrize(
+    "features", [("named volume", "second volume", "copies"), ("operator",)], ids=["named", "anonymous"]
+)
+def test_removals_are_undone(features: tuple[str, ...]) -> None:
+    steps = Step(recovery_actions.undo_volume_removal), Step(recovery_actions.remove_without_volumes, 1)
+    assert {"undo: `volume restore`", "undo: `stack restore`"} <= passed(History(features, steps)).exercised
 
 
 @pytest.mark.sim
@@ -298,7 +312,7 @@ def test_the_history_of_a_mutant_passes_without_it(history: History) -> None:
 
 
 @pytest.mark.sim
-@pytest.mark.parametrize("name", parameters(SHORT_MUTANTS, extended=SHORT_MUTANTS[3:]))
+@pytest.mark.parametrize("name", parameters(SHORT_MUTANTS, extended=SHORT_MUTANTS[6:]))
 def test_a_restored_fault_is_found_in_a_few_steps(name: str) -> None:
     assert MUTANTS[name].is_found_by(MUTANTS[name].shortest)
 

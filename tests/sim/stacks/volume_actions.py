@@ -8,6 +8,7 @@ from node_admin.backups import recovery, volumes
 from node_admin.backups.new_machine import INHERENT_RISKS
 from node_admin.backups.survivors import Survey
 from pyswarm.docker.labels import KEPT_OF
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Node, VolumeBackups
 from pyswarm.plumbing.clock import rfc3339
 from pyswarm.transport.rpc import Peer
@@ -220,14 +221,16 @@ def prune_volumes(team: Team, rng: Random):
 
 
 def purge(team: Team, rng: Random):
-    """Delete one restore point for good, those of one volume, or all."""
+    """Delete one restore point for good, those of a volume or of the stack, or all."""
     if not (points := team.kept_volumes()):
         return False
     one = rng.choice(points)
     name = one.spec.labels[KEPT_OF]
     of_volume = [point for point in points if point.spec.labels[KEPT_OF] == name]
-    ref, chosen = rng.choice(((one.id[:8], [one]), (name, of_volume), ("--all", points)))
-    team.undo.allow_deletion((point.spec.name for point in chosen), "is purged")
+    of_stack = [point for point in points if stack_of(point) == STACK]
+    choices = {one.id[:8]: [one], name: of_volume, f"--stack {STACK}": of_stack, "--all": points}
+    ref, chosen = rng.choice(list(choices.items()))
+    team.undo.note_purge(point.spec.name for point in chosen)
     team.recovery.is_purging = True
     result = team.run(f"volume purge --force {ref}", ADMIN)
     team.recovery.is_purging = False
@@ -246,10 +249,11 @@ def fill_disk(team: Team, rng: Random):
     kept = agent.volumes.uses.kept
 
     def run_short() -> None:
-        before = kept.names()
+        before = kept.list()
         kept.run_short(rng.randrange(len(before) or 1))
-        team.record(f"the disk of {agent.node_id} runs short, and {sorted(before - kept.names())} give way")
-        team.undo.allow_deletion(before - kept.names(), "gives way")
+        gone = [point for point in before if point.name not in kept.names()]
+        team.record(f"the disk of {agent.node_id} runs short, and {[point.name for point in gone]} give way")
+        team.undo.note_giving_way(agent.node_id, gone)
 
     team.terminal.loop.call_soon(run_short)
     return True
