@@ -395,12 +395,12 @@ def _is_named_by_managers(view: View, obj: Object) -> bool:
     """Return whether this is a scratch volume, a removal's restore point, or an anonymous volume that comes back."""
     if not isinstance(obj, Volume):
         return False
-    saved = (entry for point in view.stack(stack_of(obj)).restore_points for entry in point.volumes)
-    return (
-        obj.is_scratch
-        or bool(obj.original)
-        or any(entry.owner and entry.name == obj.spec.name for entry in saved)
+    stack = view.stack(stack_of(obj))
+    anonymous = {entry.name for point in stack.restore_points for entry in point.volumes if entry.owner}
+    anonymous.update(
+        kept.original.name for kept in stack.members(Volume) if kept.original and kept.original_owner
     )
+    return obj.is_scratch or bool(obj.original) or obj.spec.name in anonymous
 
 
 def _authorize_owners(view: View, spec: ServiceSpec, used: Iterable[_Lendable]) -> None:
