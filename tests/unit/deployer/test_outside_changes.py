@@ -222,7 +222,7 @@ async def test_the_history_names_changes_without_their_values(ui):
     await save_variable(ui, "GREETING=hunter2")
     await cli(ui, "service", "update", "-d", "--args", "hunter2", "shop_web")
     await cli(ui, "service", "rm", "shop_db")
-    expected = ["Changed command of web; Removed db", "Set GREETING", "Added wiki.test", "Deploy"]
+    expected = ["Removed db", "Changed command of web", "Set GREETING", "Added wiki.test", "Deploy"]
     assert (
         await cli(ui, "stack", "history", "--format", "{{.Description}}", "shop")
     ).splitlines() == expected
