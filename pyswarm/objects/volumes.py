@@ -131,7 +131,7 @@ class VolumeMove(Message):
     @property
     def step(self) -> MovePhase:
         """Return the phase to show. While `scratch` is filled, `phase` is one in which 0.10.0 leaves it alone."""
-        if self.replacement and self.replacement.state == "filling" and not self.is_filled:
+        if self.replacement and self.replacement.state == "filling":
             return "copying" if self.phase == "copied" else "finishing"
         return self.phase
 
