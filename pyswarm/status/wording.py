@@ -149,7 +149,7 @@ def _data_left_in_volume(fields: Fields) -> str:
     elif fields["target"] and fields["conflict"] == "database":
         text += (
             "To bring the data back, run `pyswarm volume copy {volume} {target}`. "
-            "The database that it replaces becomes a kept volume"
+            "The database that it replaces becomes a restore point"
         )
     elif fields["target"]:
         text += "To bring it over" if same_service else "If {heir} needs it"

@@ -113,7 +113,8 @@ def test_a_backup_is_restored_on_another_machine(swarm: LabCluster, tmp_path: Pa
 
 def _backups_are_used_elsewhere(swarm: LabCluster, tmp_path: Path) -> None:
     """Read the newest backup of shop_more by its time: into another volume, and as single files."""
-    at = ("--at", swarm.cli("volume", "backups", "--format", "{{.Time}}", "shop_more").split()[0])
+    listed = swarm.cli("volume", "backups", "--format", "{{.Cause}} {{.Time}}", "shop_more").split()
+    at = ("--at", listed[listed.index("backup") + 1])
     swarm.cli("volume", "create", "staging")
     swarm.cli("volume", "restore", "--from-volume", "shop_more", *at, "staging")
     assert (swarm.state / "agent/volumes/staging/_data/rows").read_text() == "twenty\nthirty\n"

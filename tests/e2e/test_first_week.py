@@ -209,7 +209,7 @@ def back_up_and_restore(page: Page, cluster: Cluster, destination) -> None:
     press(dialog, "Close")
     in_shell(page, "echo $((6+7)) | tee /pages/home", "13")
     visit(page, "/volumes/wiki_pages")
-    backups = page.get_by_role("region", name="Backups").get_by_role("button")
+    backups = page.get_by_role("region", name="Restore points").get_by_role("button", name="Restore backup")
     expect(backups.first).to_be_visible()
     count = backups.count()
     press(page, "Back up now")
