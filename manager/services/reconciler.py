@@ -16,6 +16,7 @@ from manager.tasks import pre_start
 from manager.tasks.depends import dependent_ids
 from manager.tasks.records import node_lost
 from manager.tasks.slots import ServiceContext, Slot, group, settle
+from pyswarm.identity.one_off import ONE_OFF_LABEL
 from pyswarm.objects import Cluster, Node, Service, Task, TaskState, Volume
 from pyswarm.rules.tasks import startup
 from pyswarm.rules.tasks.states import (
@@ -175,7 +176,8 @@ def _keys_of_task(change: Changed, view: View, task: Task) -> list[Key]:
     service = view.get(Service, task.service_id)
     if service is None or service.pending_delete:
         ended = before is not None and holds_resources(before) and not (after and holds_resources(after))
-        return _successors(view, task.service_id) if ended and task.spec.container.mounts else []
+        is_awaited = task.spec.container.mounts or ONE_OFF_LABEL in task.service_labels
+        return _successors(view, task.service_id) if ended and is_awaited else []
     is_rolling = updating(service) or view.has_leaving_tasks(service.id)
     if before is not None and after is not None and not _moved(before, after):
         if not _became_unschedulable(before, after):

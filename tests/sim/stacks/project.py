@@ -122,6 +122,7 @@ class Project:
             "image": image("dump", "good0"),
             "restart": "always",
             "volumes_from": [f"{self.db_name}:ro"],
+            "x-pyswarm": {"progress_deadline": "60s"},
         }
         services |= {} if "per-slot volumes" in self.features else self._with("volumes_from", dump=reader)
         updates = {"auto_update": {"every": f"{POLL}s"}}

@@ -105,6 +105,9 @@ REGRESSIONS = {
     "an anonymous volume outlasts `stack rm --volumes`, or its operator cannot restore it": History(
         ("known database", "operator", "cluster backups"), (Step(recovery_actions.remove_with_volumes),)
     ),
+    "a deploy's migration waits for ever for one that has ended": History(
+        ("second volume", "pre_deploy"), (Step(recovery_actions.undo_volume_removal, 64),), 1000025
+    ),
     "a checkpoint is given up when its leader is deposed": History(
         ("known database", "pre_deploy"),
         (Step(actions.deploy, 55, actions.change_leader, phase="checkpoint"),),
