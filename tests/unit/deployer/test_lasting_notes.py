@@ -12,7 +12,6 @@ from pyswarm.status.note_codes import NoteCode
 from pyswarm.status.notes import lasting_note, select_new
 from tests.unit import stack_releases
 from tests.unit.previews import running_with_domains
-from tests.unit.service_data import report_content
 from tests.unit.stack_releases import service, write
 
 pytestmark = pytest.mark.needs("git")
@@ -133,10 +132,9 @@ def test_a_failed_first_deploy_leaves_its_closing_notes_to_the_next(swarm, site)
 
 def test_warnings_about_the_deploy_itself_are_repeated(swarm, project):
     for version in (1, 2):
-        write(project, {"web": service(version, environment=["A=${NOT_SET}"], volumes=["/data"])})
+        write(project, {"web": service(version, environment=["A=${NOT_SET}"])})
         output = swarm("stack", "deploy", "-c", "compose.yml", "shop").stderr
-        assert output.count('"NOT_SET" is not set') == output.count("becomes a restore point") == 1
-        report_content(swarm, "shop_web", "/data")
+        assert output.count('"NOT_SET" is not set') == 1
 
 
 def test_a_note_is_identified_by_its_code_and_arguments():

@@ -70,7 +70,7 @@ def mounted(swarm, replicas=1):
 def test_each_replica_keeps_its_anonymous_volumes(swarm, project, form, replicas):
     _, before = as_project(swarm, project, ["/uploads"], replicas)
     assert len({name for _, name in before.values()}) == 2 * replicas
-    assert "trash" not in swarm("stack", "deploy", "-d", *form.split()).output
+    assert "restore point" not in swarm("stack", "deploy", "-d", *form.split()).output
     assert mounted(swarm, replicas) == before
     assert swarm.objects(lambda view: {(v.node_id, v.spec.name) for v in view.volumes()}) == {
         *before.values()

@@ -171,7 +171,7 @@ async def test_removing_a_stack_or_its_last_service_names_what_goes_and_stays(tm
             "goes: Service `shop_web`, with its 1 task",
             "stays: Anonymous volume `shop_old:/config`",
             "stays: Volume `shop_uploads`",
-            "goes: The anonymous volume of `shop_web` at `/scratch`, whose data goes to its node's trash",
+            "goes: The anonymous volume of `shop_web` at `/scratch`, whose data becomes a restore point",
             "goes: Network `shop_default`",
             "goes: Secret `shop_key`",
             "goes: The history of `shop`: 1 revision, and any Compose files in it",

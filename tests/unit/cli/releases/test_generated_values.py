@@ -20,6 +20,7 @@ from pyswarm.rules.stacks.generated_values import PLACEHOLDER, make_value
 from pyswarm.transport.rpc import Peer
 from tests import sops_files
 from tests.unit.leader_parts import call
+from tests.unit.service_data import POSTGRES_16, report_content
 from tests.unit.stack_releases import NODES, running, service, specs, write
 from tests.unit.web_client import web_client_over
 
@@ -137,10 +138,11 @@ def test_simultaneous_first_deploys_get_the_same_value(swarm, project):
 
 
 @pytest.mark.parametrize("use", [USES, {"secrets": ["key"]}, {"configs": ["site"]}, {"env_file": ".env"}])
-def test_no_value_is_made_silently_for_an_existing_volume(swarm, project, use):
+def test_no_value_is_made_silently_for_an_existing_database(swarm, project, use):
     (project / ".env").write_text("KEY=\n")
     write_app(project, [], volumes=["data:/data"])
     swarm(*DEPLOY)
+    report_content(swarm, "shop_web", "/data", POSTGRES_16)
     write_app(project, volumes=["data:/data"], **use)
     error = swarm(*DEPLOY, code=1).stderr
     assert "volume shop_data may hold data" in error and not stored(swarm)

@@ -151,11 +151,11 @@ def test_the_deploy_names_the_key_with_which_a_cache_opts_out(stage, monkeypatch
     write(stage, running(stage)[0])
     (warning,) = data_warnings(stage.view, [stage.view.by_name(Service, "db")])
     assert "keep_anonymous_volumes: false" in warning.text
-    assert "trash" not in warning.text + notices()
+    assert "restore point" not in warning.text + notices()
     update(stage, monkeypatch, lambda spec: with_container(spec, labels={DISCARD_LABEL: "true"}))
     assert mounted(running(stage)[0]) == []
     assert stage.view.by_name(Volume, write(stage, running(stage)[0])) is None
-    assert "trash" in notices()
+    assert "restore point" in notices()
 
 
 CONF = VolumeSpec(name="conf", per_node=True, labels={UNTIL_CHANGED_LABEL: "true"})
