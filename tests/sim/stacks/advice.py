@@ -50,7 +50,9 @@ def _mount_paths(team: Team, paths: set[str]) -> None:
     if DATA in paths and features & {"Swarm's rules", "disposable volumes"}:
         needed.add("named volume")
     if database is None or not paths <= database.volumes.keys() or needed - features or team.project.db_node:
-        why = " ".join(report.why for report in team.reports.values())
+        # Only the volume itself names data that no service misses.
+        names = sorted(v.spec.name for v in team.cluster.server.world.volumes.values() if v.uses)
+        why = " ".join(" ".join(team.terminal.run(f"why {name}", team.user).text.split()) for name in names)
         for command in re.findall(r"put the mount back after `pyswarm ([^`]+)`", why):
             team.run(command)
         team.project = replace(team.project, features=features | needed, db_node=None)
