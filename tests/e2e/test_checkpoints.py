@@ -47,7 +47,8 @@ def test_a_checkpoint_has_the_data_from_before_the_migration(own, tmp_path):
     assert files.read_text().split()[: len(earlier)] == earlier
     shop.succeed("stack", "rollback", "--with-data", "--yes", "saved")
     assert set(earlier) <= set(shop.sql("SELECT id FROM orders").split())
-    assert "Kept data: 1 checkpoint and 2 replaced volumes" in shop.succeed("status", "saved")
+    causes = shop.succeed("volume", "backups", "--format", "{{.Cause}}", "saved_acks")
+    assert causes.split() == ["replaced", "checkpoint"]
 
     shop.succeed("stack", "rm", "--volumes", "saved")
     shop.succeed("volume", "purge", "--force", "--stack", "saved")

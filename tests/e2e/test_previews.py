@@ -152,7 +152,7 @@ def stored_objects(swarm: LabCluster) -> set[str]:
 
 
 def stored_files(swarm: LabCluster) -> set[str]:
-    """Return each machine's volumes, trash, images, layers, sandboxes and bundles."""
+    """Return each machine's volumes, images, layers, sandboxes and bundles."""
     patterns = (
         "volumes/[!.]*",
         "volumes/.*/*",

@@ -70,7 +70,7 @@ def test_recorded_state_starts(swarm: LabCluster, request: pytest.FixtureRequest
 
 
 @pytest.mark.parametrize("path", WITH_VOLUMES, ids=lambda path: path.stem)
-def test_a_recorded_node_keeps_its_checkpoint_its_kept_volume_and_its_trash(path: Path) -> None:
+def test_a_recorded_node_keeps_its_restore_points(path: Path) -> None:
     """Each of them has a different text in the file `note`: see tests/fixtures/record_state.py."""
     with LabCluster("g", 1, 0) as swarm:
         machine = swarm.first
@@ -85,15 +85,15 @@ def test_a_recorded_node_keeps_its_checkpoint_its_kept_volume_and_its_trash(path
             return swarm.cli("exec", "notes_app", "cat", "/data/note").strip()
 
         assert read_note() == "live"
-        assert "Kept data: 1 checkpoint and 1 replaced volume" in swarm.cli("status", "notes")
+        causes = swarm.cli("volume", "backups", "--format", "{{.Cause}}", "notes_data")
+        assert causes.split() == ["replaced", "checkpoint"]
+        assert swarm.cli("volume", "ls", "--quiet").split() == ["notes_data"]
         swarm.cli("stack", "restore", "notes", "--undo", "--yes")
         assert read_note() == "replaced"
         swarm.cli("stack", "rollback", "--with-data", "--yes", "notes")
         assert read_note() == "checkpoint"
 
-        (entry,) = swarm.cli("volume", "trash", "--format", "{{.ID}}").split()
-        swarm.cli("volume", "trash", "--restore", entry, "--name", "rescued")
-        swarm.cli("volume", "copy", "--yes", "rescued", "notes_data")
+        swarm.cli("volume", "restore", "--from-volume", "scratch.1:/scratch", "notes_data")
         assert read_note() == "trashed"
 
 

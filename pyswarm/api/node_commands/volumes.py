@@ -79,6 +79,8 @@ class GiveUpVolume(NodeRequest[KeptVolume | None]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PruneVolumes(NodeRequest[Pruned]):
+    """Sent only by clients of 0.10.0."""
+
     verb = "volume.prune"
     all: bool = False
     keep: tuple[str, ...] = ()

@@ -1,1 +1,1 @@
-"""What clients do with volumes: list their copies, delete them, use the trash, and replace their data."""
+"""What clients do with volumes: list their copies, remove them, and replace their data."""

@@ -44,7 +44,7 @@ def storm(letter: str, seed: int) -> Iterator[Storm]:
             yield running
     except BaseException:
         print(f"seed {seed}; logs: {swarm.keep_logs(Path(f'/tmp/pyswarm-storm-{swarm.name}'))}")
-        for question in ("node ls", "stack ps --no-trunc storm", "volume ls", "volume trash", "why storm"):
+        for question in ("node ls", "stack ps --no-trunc storm", "volume ls", "volume backups", "why storm"):
             answer = swarm.run_cli(*question.split())
             print(f"$ pyswarm {question}\n{answer.stdout}{answer.stderr}")
         raise
@@ -140,17 +140,22 @@ class Storm:
         self._swarm.cli("stack", "deploy", "--timeout", f"{TIMEOUT:.0f}s", "-c", str(file), *flags, "storm")
 
     def _update(self, service: str) -> None:
-        """Replace every task. The anonymous volume's content has to come back from the trash."""
+        """Replace every task. The anonymous volume's content has to come back from its restore point."""
         self._version += 1
         text, name = f"scratch {self._version}", f"rescued{self._version}"
         self._swarm.wait_running("storm_scratch", 1, TIMEOUT)
         self._swarm.cli("exec", "storm_scratch.1", "sh", "-c", f"echo {text} > /scratch/file")
-        before = self._trashed_scratch()
+        before = self._discarded_scratch()
         self._deploy()
         (id,) = until(
-            lambda: self._trashed_scratch() - before, "the anonymous volume is in the trash", TIMEOUT
+            lambda: self._discarded_scratch() - before,
+            "the anonymous volume has left a restore point",
+            TIMEOUT,
         )
-        self._swarm.cli("volume", "trash", "--restore", id, "--name", name)
+        self._swarm.cli("volume", "create", name)
+        self._swarm.cli(
+            "volume", "restore", "--from-volume", "storm_scratch.1:/scratch", "--snapshot", id, name
+        )
         assert (self._home(name).state / f"agent/volumes/{name}/_data/file").read_text() == f"{text}\n"
 
     def _scale_and_prune(self, service: str) -> None:
@@ -426,8 +431,8 @@ class Storm:
     def _volume(self, name: str) -> Volume:
         return self._swarm.ask(lambda client: client.get(Volume, name))
 
-    def _trashed_scratch(self) -> set[str]:
-        lines = self._swarm.cli("volume", "trash", "--format", "{{.ID}} {{.Volume}}").splitlines()
+    def _discarded_scratch(self) -> set[str]:
+        lines = self._swarm.cli("volume", "backups", "--format", "{{.ID}} {{.Volume}}").splitlines()
         return {line.split()[0] for line in lines if line.endswith(" storm_scratch.1:/scratch")}
 
     def _copy_time(self, name: str) -> float:

@@ -66,8 +66,7 @@ def test_the_checkpoint_comes_before_anything_starts(shop, project, monkeypatch,
     assert (point.kind, point.revision) == ("checkpoint", 1) and database.at <= files.at
     assert {volume.spec.name for volume in kept(shop)} == {database.kept, files.kept}
     assert WAY_BACK in run(shop, "stack deploy-log shop")
-    status = run(shop, "status shop")
-    assert "Kept data: 1 checkpoint, expiring by" in status and ".kept-" not in status
+    assert ".kept-" not in run(shop, "status shop") + run(shop, "volume ls")
     assert "checkpoint" not in run(shop, "deploy"), "an unchanged deploy takes none"
 
 

@@ -113,7 +113,7 @@ def test_newer_data_shows_until_the_user_has_chosen(is_kept, command, choose):
 def test_removing_the_kept_volume_is_a_choice_too():
     stage = replicated("down n1", "tick 2m", "up n1")
     stage._change(lambda tx: record_kept(tx, record(stage), "data.kept-1", "n1"))
-    stage._change(lambda tx: remove(tx, "volume", "data.kept-1", force=False))
+    stage._change(lambda tx: remove(tx, "volume", "data.kept-1", force=False, for_good=True))
     assert verdict(stage).state == State.HEALTHY
 
 
