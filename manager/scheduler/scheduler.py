@@ -150,6 +150,8 @@ class Scheduler:
         return True
 
     def _waiting_tasks(self, view: View, service_id: str) -> list[Task]:
+        if (service := view.get(Service, service_id)) and service.pending_delete:
+            return []  # while it waits for its dependents, its volumes may be gone already
         tasks = [view.get(Task, id) for id in self.usage.waiting_tasks(service_id)]
         return sorted((task for task in tasks if task is not None), key=lambda task: (task.slot, task.id))
 

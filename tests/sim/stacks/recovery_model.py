@@ -43,8 +43,11 @@ class RecoveryModel:
         self._excused: set[int] = set()
         """The rows whose files a user has given up."""
 
-    def note_command(self, command: str) -> None:
-        self._may_lack_files |= bool(_EXCUSES_FILES.search(command))
+    def note_command(self, command: str, output: str) -> None:
+        leaves_database = "the restored services do not use it" in output  # a later deploy may use it again
+        self._may_lack_files |= bool(_EXCUSES_FILES.search(command)) or leaves_database
+        if "writes-lost" in command:  # an undo then brings back the rows without their files
+            self._excused |= self._storage.ledger.with_files
 
     def code_at(self, time: float) -> Code:
         """A replaced restore point has the time of the commit that ends its code."""

@@ -252,7 +252,7 @@ class VolumeCommands:
                 self._storage.superseded |= set(replaced) - set(rows)
                 self._storage.swapped[self._cloned_from.pop(name, "")] = rows
             self._storage.check_survival(replaced)
-            self._storage.replacements += not copied
+            self._storage.replacements += not copied and ".new-" not in name
             if source and not copied:
                 self._storage.on_move(name, source, self._node)
         self.replicas.pop(name, None)

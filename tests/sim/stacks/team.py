@@ -120,7 +120,7 @@ class Team:
             if "git" not in command or "--accept" in command:  # a commit must ask by itself
                 self.reach.hear(result.text)
             self.data.note_command(command)
-            self.recovery.note_command(command)
+            self.recovery.note_command(command, result.text)
         require("end", not result.is_overdue or command.startswith("stack run"), f"`{command}` never ends")
         is_final = (
             result.code not in (0, KILLED)
@@ -141,7 +141,7 @@ class Team:
 
     def _outline(self) -> object:
         """Return what only a command changes: the versions that run, and the data that the volumes have."""
-        homes = {volume.spec.name: volume.node_id for volume in self.own_volumes()}
+        homes = {volume.spec.name: volume.node_id for volume in self.own_volumes() if not volume.is_scratch}
         return (
             {v for v in self.web_versions() if v.startswith("good")},
             homes,

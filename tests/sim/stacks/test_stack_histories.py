@@ -108,6 +108,9 @@ REGRESSIONS = {
     "a deploy's migration waits for ever for one that has ended": History(
         ("second volume", "pre_deploy"), (Step(recovery_actions.undo_volume_removal, 64),), 1000025
     ),
+    "a removed database that has waited for its node starts empty on another": History(
+        ("named volume", "depends_on"), (Step(actions.cut_power), Step(recovery_actions.remove_with_volumes))
+    ),
     "a checkpoint is given up when its leader is deposed": History(
         ("known database", "pre_deploy"),
         (Step(actions.deploy, 55, actions.change_leader, phase="checkpoint"),),
