@@ -25,6 +25,17 @@ sys.path.insert(0, str(ROOT))
 from pyswarm import api, objects, specs  # noqa: E402
 from pyswarm.transport import wire  # noqa: E402
 
+WRAPPERS = {
+    "objects": {
+        "StringList": "string",
+        "IngressPortList": "IngressPort",
+        "TunnelEndList": "TunnelEnd",
+        "IntList": "int64",
+    },
+    "api": {},
+}
+"""For each file, its wrapper messages with their element types. An optional list is wrapped in a message, because
+protobuf cannot tell an absent list from an empty one."""
 FILES = {
     "objects": (
         specs,
@@ -169,7 +180,7 @@ def render(name: str, existing: str) -> str:
             parts.append(render_enum(cls))
         else:
             parts.append(render_message(cls, numbers.get(cls.__name__, {})))
-    for wrapper, proto in wire.wrappers(name).items():
+    for wrapper, proto in WRAPPERS[name].items():
         parts.append(
             f"// A list that can be absent.\nmessage {wrapper} {{\n  repeated {proto} values = 1;\n}}\n"
         )

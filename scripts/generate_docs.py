@@ -16,9 +16,10 @@ from types import ModuleType
 from typing import Any
 
 import click
+import compose_reference
 
 from cli.main import cli
-from compose import model, reference, shapes
+from compose import model, shapes
 from compose.attributes import NATURAL, Attribute, Part
 from pyswarm import public
 from pyswarm.client import Client
@@ -259,7 +260,7 @@ UPDATERS: Mapping[str, Callable[[str], str]] = {
     "reference/cli.md": _between_marks(command_reference),
     "reference/x-pyswarm.md": _between_marks(extension_reference),
     "reference/python-api.md": _between_marks(python_reference),
-    "reference/compose-file.md": reference.written,
+    "reference/compose-file.md": _between_marks(compose_reference.table),
 }
 """For each page, a function from its text to its up-to-date text."""
 

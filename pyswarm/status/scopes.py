@@ -2,7 +2,7 @@
 
 An *own* text is about what its reader sees anyway: the object that has the reason, what its spec says, or her request.
 A *shared* text can be about anything, so its author passes a `Phrase`. If it has no references all the same, as from an
-earlier release, only roles for the whole cluster show it. That also holds for all that is not declared here."""
+earlier release, only roles for the whole cluster show it. All that is not declared here is shared."""
 
 from collections.abc import Mapping
 
@@ -123,27 +123,6 @@ OWN_ARGUMENTS: Mapping[str, str] = {
     Code.WAITING_FOR_VOLUME_REMOVAL: "volume",
     Code.WAITING_FOR_VOLUME_RESTORE: "volume volume_alias",
 }
-SHARED_ARGUMENTS: Mapping[str, str] = {
-    Code.ADDRESS_TAKEN: "service",
-    Code.ALLOCATION_FAILED: "detail",
-    Code.BACKUP_FAILED: "detail",
-    Code.COPY_FAILED: "detail",
-    Code.DATA_LEFT_IN_VOLUME: "writers",
-    Code.DOMAIN_MOVING: "previous service",
-    Code.DOMAIN_OPENED: "address",
-    Code.FAILOVER_BLOCKED: "detail",
-    Code.GUARD_BYPASSED: "address service",
-    Code.GUARD_EDITED: "address",
-    Code.GUARD_LOWERED: "address",
-    Code.LOG_FAILED: "detail",
-    Code.MOVE_FAILED: "detail volume",
-    Code.PORT_IN_USE: "detail",
-    Code.PROXY_FAILED: "detail",
-    Code.PRUNE_FAILED: "detail",
-    Code.VOLUME_DIVERGED: "partners",
-    Code.VOLUME_STARTED_EMPTY: "partners",
-    Code.VOLUME_WENT_BACK: "partners",
-}
 
 # Risks and lasting notes have no template, so one scope holds for their text and all their arguments.
 _OWN = """
@@ -163,18 +142,7 @@ _OWN = """
     nodes-lack-platform limit-ignored database-port-public firewall-bypassed traefik-middlewares-ignored
     traefik-routes-unserved traffic-unencrypted domain-port-chosen domain-from-cluster-ca
 """
-_SHARED = """
-    foreign-volume-written database-left-behind run-stopped-by-move other-data-restored member-not-restored
-    group-split group-partly-protected failover-extended freeze-slow
-"""
-_ONLY_FOR_THE_WHOLE_CLUSTER = """
-    last-node-drained dependency-stranded service-stranded target-disk-full quorum-needs-node last-image-copy
-    node-has-images node-has-data run-may-overlap run-stopped-by-reboot reboot-repeated reboot-pauses-services
-    sign-ins-end provider-callback-changes credentials-end git-deploys-end git-deploys-continue secrets-known
-    last-admin-leaves
-"""
 OWN_WORDINGS = frozenset(_OWN.split())
-SHARED_WORDINGS = frozenset((_SHARED + _ONLY_FOR_THE_WHOLE_CLUSTER).split())
 
 
 def read_argument(code: str, argument: Argument) -> Phrase:

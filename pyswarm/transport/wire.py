@@ -97,20 +97,6 @@ def fields_of(cls: type) -> tuple[Field, ...]:
     return tuple(_describe(field, hints[field.name]) for field in own_fields(cls))
 
 
-def wrappers(file: str) -> dict[str, str]:
-    """Return the wrapper messages that a .proto file must define, as a mapping from message name to element type.
-
-    An optional list is wrapped in a message, because protobuf cannot tell an absent list from an empty one."""
-    if file != "objects":
-        return {}
-    return {
-        "StringList": "string",
-        "IngressPortList": "IngressPort",
-        "TunnelEndList": "TunnelEnd",
-        "IntList": _proto_name(int),
-    }
-
-
 # ---------------------------------------------------------------------------------------------- codec
 
 _MANY_PORTS = 100

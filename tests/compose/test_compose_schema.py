@@ -16,8 +16,8 @@ from hypothesis import strategies as st
 from compose.errors import ComposeErrors, Report
 from compose.model import Service
 from compose.read import decode, documents
-from compose.reference import attributes
 from compose.schema import canonical
+from scripts.compose_reference import attributes
 from tests.compose import differ
 
 pytestmark = pytest.mark.differential

@@ -11,7 +11,6 @@ from compose.convert import StackSpecs, convert_stack
 from compose.errors import ComposeErrors
 from compose.load import load_project
 from compose.model import Service
-from compose.reference import attributes
 from compose.shapes import (
     AnyScalarText,
     Bool,
@@ -31,6 +30,7 @@ from compose.shapes import (
     Size,
 )
 from compose.support import SUPPORT
+from scripts.compose_reference import attributes
 from tests.e2e import container_fields
 
 SERVICE = Service.shape

@@ -8,16 +8,15 @@ from pydantic import BaseModel, ValidationError
 
 from compose.attributes import Part
 from compose.model import Port, Service, Ulimit, Volume
-from compose.reference import attributes, written
 from compose.support import SUPPORT
 from compose.typed import model
+from scripts.compose_reference import attributes, table
 
 DOCUMENT = Path(__file__).parents[3] / "docs/reference/compose-file.md"
 
 
 def test_the_attribute_table_in_the_documentation_is_current() -> None:
-    text = DOCUMENT.read_text()
-    assert written(text) == text, "run `python -m compose.reference docs/reference/compose-file.md`"
+    assert table() in DOCUMENT.read_text(), "run `make docs`"
 
 
 def test_the_support_table_lists_only_known_attributes() -> None:

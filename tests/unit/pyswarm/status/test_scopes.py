@@ -17,9 +17,43 @@ from pyswarm.status.risks import RiskCode
 NOT_ARGUMENTS = {"cause", "causes", "name", "volume_alias"}
 """The fields that `wording` itself provides or reads for every template."""
 
+# The product treats every text that is not declared as own as shared. These lists record that somebody decided so.
+SHARED_ARGUMENTS = {
+    Code.ADDRESS_TAKEN: "service",
+    Code.ALLOCATION_FAILED: "detail",
+    Code.BACKUP_FAILED: "detail",
+    Code.COPY_FAILED: "detail",
+    Code.DATA_LEFT_IN_VOLUME: "writers",
+    Code.DOMAIN_MOVING: "previous service",
+    Code.DOMAIN_OPENED: "address",
+    Code.FAILOVER_BLOCKED: "detail",
+    Code.GUARD_BYPASSED: "address service",
+    Code.GUARD_EDITED: "address",
+    Code.GUARD_LOWERED: "address",
+    Code.LOG_FAILED: "detail",
+    Code.MOVE_FAILED: "detail volume",
+    Code.PORT_IN_USE: "detail",
+    Code.PROXY_FAILED: "detail",
+    Code.PRUNE_FAILED: "detail",
+    Code.VOLUME_DIVERGED: "partners",
+    Code.VOLUME_STARTED_EMPTY: "partners",
+    Code.VOLUME_WENT_BACK: "partners",
+}
+_SHARED = """
+    foreign-volume-written database-left-behind run-stopped-by-move other-data-restored member-not-restored
+    group-split group-partly-protected failover-extended freeze-slow
+"""
+_ONLY_FOR_THE_WHOLE_CLUSTER = """
+    last-node-drained dependency-stranded service-stranded target-disk-full quorum-needs-node last-image-copy
+    node-has-images node-has-data run-may-overlap run-stopped-by-reboot reboot-repeated reboot-pauses-services
+    sign-ins-end provider-callback-changes credentials-end git-deploys-end git-deploys-continue secrets-known
+    last-admin-leaves
+"""
+SHARED_WORDINGS = frozenset((_SHARED + _ONLY_FOR_THE_WHOLE_CLUSTER).split())
+
 
 def declared(code):
-    names = f"{scopes.OWN_ARGUMENTS.get(code, '')} {scopes.SHARED_ARGUMENTS.get(code, '')}"
+    names = f"{scopes.OWN_ARGUMENTS.get(code, '')} {SHARED_ARGUMENTS.get(code, '')}"
     return scopes.GENERAL_ARGUMENTS | set(names.split())
 
 
@@ -61,4 +95,4 @@ def test_each_given_argument_is_declared():
 
 
 def test_each_risk_and_note_has_one_scope():
-    assert {*RiskCode, *NoteCode} == scopes.OWN_WORDINGS ^ scopes.SHARED_WORDINGS
+    assert {*RiskCode, *NoteCode} == scopes.OWN_WORDINGS ^ SHARED_WORDINGS

@@ -1,18 +1,11 @@
-"""Generates the attribute table in `docs/reference/compose-file.md` from the loader's own tables.
+"""Lists the attributes of a Compose file from the loader's own tables, for `generate_docs.py` and the tests."""
 
-`python -m compose.reference docs/reference/compose-file.md` writes it between the two markers in that file."""
-
-import sys
 from collections.abc import Iterator
-from pathlib import Path
 from typing import Any
 
 from compose.schema import PROJECT
 from compose.shapes import Custom, ListOf, MapOf, NumberOrObj, Obj, Shape, ShortOrObj
 from compose.support import SUPPORT
-
-BEGIN = "<!-- attributes: made by `python -m compose.reference` -->"
-END = "<!-- attributes end -->"
 
 
 def attributes() -> Iterator[tuple[str, Shape[Any]]]:
@@ -63,21 +56,3 @@ def _parent_unsupported(path: str) -> bool:
     steps = path.split(".")
     above = (SUPPORT.get(".".join(steps[:count])) for count in range(1, len(steps)))
     return any(support is not None and support.kind != "differs" for support in above)
-
-
-def written(document: str) -> str:
-    """Return the Markdown `document` with the generated table of Compose attributes between its `BEGIN` and `END`
-    markers."""
-    head, _, rest = document.partition(BEGIN)
-    _, _, tail = rest.partition(END)
-    return f"{head}{BEGIN}\n\n{table()}\n\n{END}{tail}"
-
-
-def main(path: str) -> None:
-    """Regenerate the table of Compose attributes in the Markdown file at `path`."""
-    file = Path(path)
-    file.write_text(written(file.read_text()))
-
-
-if __name__ == "__main__":
-    main(sys.argv[1])
