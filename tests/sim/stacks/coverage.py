@@ -151,7 +151,6 @@ FLAGS_LEFT_OUT = {
     },
     "no step has been written for it": {
         "backup": "every off",
-        "volume purge": "stack",
         "stack env set": "previews",
         "stack env unset": "deploy previews",
         "preview rm": "detach",

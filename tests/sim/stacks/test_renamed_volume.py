@@ -83,4 +83,5 @@ def test_the_notice_brings_the_data_back_over_a_new_database(
     assert "has another database there now" in notice
     run(terminal, re.search(r"`pyswarm (.*?)`", notice)[1])
     assert rows <= served(terminal)
-    assert "app_new.kept" in run(terminal, "why app_new")
+    assert "`pyswarm volume backups app_new`" in run(terminal, "why app_new")
+    assert "replaced" in run(terminal, "volume backups app_new")

@@ -263,7 +263,7 @@ def test_no_writer_goes_ahead_without_an_acceptance(seed: int) -> None:
 
 
 @pytest.mark.sim
-@pytest.mark.parametrize("seed", parameters(range(24), extended=[1, *range(3, 24)]))
+@pytest.mark.parametrize("seed", parameters(range(24), extended=[1, 2, 3, *range(5, 24)]))
 def test_a_stack_goes_back_whole(seed: int) -> None:
     passed(History.generate(FIRST_RECOVERY_SEED + seed))
 
