@@ -110,15 +110,6 @@ class Attempt:
         )
 
 
-@dataclass(frozen=True, slots=True)
-class Outcome:
-    attempt: Attempt
-    failures: Mapping[Part, Reason | None]
-
-    def record(self, tx: Transaction) -> None:
-        self.attempt.record(tx, self.failures)
-
-
 def _with_status(volume: Volume, status: VolumeBackups, failure: Reason | None) -> Volume:
     # Requests that arrived during the backup, including a takeover, are for the next one.
     stored = volume.backups

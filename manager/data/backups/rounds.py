@@ -4,11 +4,11 @@ Every start of restic costs half a second, and a check or a listing reads about 
 repositories share a round: each node unlocks and checks them before its first run, and prunes them at the end."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
+from manager.core.planner import Transaction
 from manager.core.state import View
-from manager.data.backups.attempts import Outcome
 from manager.data.backups.runs import BackupRun
 from manager.data.backups.steps import Part
 from manager.mounts.backup_series import destination_of
@@ -38,8 +38,8 @@ class Round:
     opening: asyncio.Lock = field(default_factory=asyncio.Lock)
     """Two processes that create a repository at the same time corrupt it."""
     to_prune: list[Part] = field(default_factory=list[Part])
-    last: Outcome | None = None
-    """The last run's outcome. It is stored together with that of the pruning, so that a waiting client sees both."""
+    record_last: Callable[[Transaction], None] | None = None
+    """Stores the last run's outcome together with that of the pruning, so that a waiting client sees both."""
 
     def is_open(self, now: float) -> bool:
         return self.admits_until is not None and now < self.admits_until and not self.closed.is_set()

@@ -15,7 +15,7 @@ from manager.core.broker import LogBroker
 from manager.core.controller import Controller
 from manager.core.planner import Transaction
 from manager.core.state import View
-from manager.data.backups.attempts import Attempt, Outcome
+from manager.data.backups.attempts import Attempt
 from manager.data.backups.dumps import await_dumps, record_dump
 from manager.data.backups.pruning import Pruning, is_current
 from manager.data.backups.rounds import ADMISSION_TIME, Round, in_turn, list_repositories
@@ -139,8 +139,8 @@ class BackupScheduler(ScheduledWork):
                 )
 
             def record(tx: Transaction) -> None:
-                if round.last:
-                    round.last.record(tx)
+                if round.record_last:
+                    round.record_last(tx)
                 pruning.record(tx)
 
             await self._submit(record)
@@ -168,11 +168,11 @@ class BackupScheduler(ScheduledWork):
             if not failures[part] and any(request.keep for request in part.requests):
                 round.to_prune.append(part)
                 failures[part] = _find_prune_failure(part)  # it stands until the pruning succeeds
-        outcome = Outcome(attempt, failures)
+        record = partial(attempt.record, failures=failures)
         if len(round.runs) > 1 or (round.has_queue and round.is_open(self._clock.monotonic())):
-            await self._submit(outcome.record)
+            await self._submit(record)
         else:
-            round.last = outcome
+            round.record_last = record
             round.closed.set()
 
     async def _save(self, commands: AsyncExitStack, attempt: Attempt, round: Round) -> Sequence[Part]:

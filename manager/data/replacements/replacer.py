@@ -4,25 +4,23 @@ data of every committed replacement into place."""
 from collections.abc import Sequence
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, replace
+from functools import partial
 
-from manager.core.planner import Transaction
 from manager.core.state import View
 from manager.data.replacements.restore_sources import source_of
 from manager.data.replacements.swaps import list_replacements
 from manager.data.transfers.steps import StepWork
 from manager.data.transfers.stored_data import read_disk
 from manager.data.transfers.transfer import ask_node, backup_of, download_backup, list_request
-from manager.data.transfers.work import record_kept
 from manager.data.volumes.copies import clone_command
 from manager.data.volumes.operations import move_of
 from manager.mounts.backup_series import series_of
 from manager.mounts.volume_affinity import awaits_disk_check, in_final_sync
-from pyswarm.api.node_commands import Backup, CloneVolume, SettleVolume, SettleVolumes
+from pyswarm.api.node_commands import Backup, CloneVolume, SettleVolume
 from pyswarm.objects import Volume, VolumeMove
 from pyswarm.objects.volume_operations import Copy, Load, Restore
 from pyswarm.plumbing.grouping import group_by
 from pyswarm.rules.volumes.backup_rules import choose_group
-from pyswarm.rules.volumes.generations import to_json
 from pyswarm.rules.volumes.volume_state import is_committed
 
 
@@ -80,9 +78,13 @@ class Replacer(StepWork):
         )
         if any_stack:
             backup = replace(backup, stack="")
-        is_urgent = in_final_sync(volume)  # its services are down, so it waits for no backup
-        locks = () if is_urgent else (self._locks.read(backup.to),)
-        async with self._queued([volume], [backup.to], *locks):
+        async with AsyncExitStack() as stack:
+            if not in_final_sync(volume):  # once its services are down, it waits for no backup
+                self._waiting[volume.spec.name] = partial(self._find_holder, [volume], [backup.to])
+                try:
+                    await stack.enter_async_context(self._locks.read(backup.to))
+                finally:
+                    self._waiting.pop(volume.spec.name, None)
             return await download_backup(self._broker, move.to, move.scratch, backup, backup_id)
 
     async def _copy(self, volume: Volume, source: str) -> None:
@@ -103,17 +105,8 @@ class Replacer(StepWork):
             for volume in volumes:
                 link = CloneVolume(name=volume.spec.name, source=move_of(volume).scratch, link=True)
                 await ask_node(self._broker, node_id, link)
-            labels = {volume.spec.name: dict(volume.spec.labels) for volume in volumes}
-            generations = {volume.spec.name: to_json(await self._prepare_swap(volume)) for volume in volumes}
-            swap = SettleVolumes(labels=labels, copied=0.0, generations=generations)
-            kept = await ask_node(self._broker, node_id, swap)
-
-            def record(tx: Transaction) -> None:
-                for volume in volumes:
-                    if name := kept.get(volume.spec.name):
-                        record_kept(tx, volume, name, node_id)
-
-            await self._controller.submit(record)
+            generations = {volume.spec.name: await self._prepare_swap(volume) for volume in volumes}
+            await self._settle(volumes, node_id, generations)
         return [replace(move_of(volume), phase="finished", error="") for volume in volumes]
 
 

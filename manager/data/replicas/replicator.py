@@ -6,19 +6,31 @@ stored in the volume's record, so a new leader can continue where the old one st
 
 import asyncio
 import logging
-from dataclasses import dataclass, field
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
 from functools import partial
 
-from manager.data.replicas.group_transfer import GroupCopy
+from manager.core.state import View
+from manager.data.replicas.group_transfer import send_group
 from manager.data.replicas.replication import DueReplication, due, retry_delay, with_copy
 from manager.data.transfers.locks import Holder
+from manager.data.transfers.stored_data import protect_replica, require_data
+from manager.data.transfers.transfer import Copy, ask_node, copy_between
 from manager.data.transfers.work import ScheduledWork
+from manager.mounts.volume_generations import copy_on
+from pyswarm.api.node_commands import DiscardVolume
 from pyswarm.errors import NotFound, PyswarmError
+from pyswarm.objects import Node, Volume, VolumeCopy
+from pyswarm.plumbing.concurrency import within
+from pyswarm.rules.volumes.generations import generation_of
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import copy_failure, with_copy_failure
 
 log = logging.getLogger(__name__)
 
+CLEANUP_TIMEOUT = 5.0
+"""Seconds to wait for the target to remove the partial data of a failed copy."""
 NOT_CREATED_RETRY = 3.0
 """Seconds before the next attempt when the home node has not created the volume yet."""
 BACKOFF_FACTOR = 3
@@ -58,8 +70,7 @@ class VolumeReplicator(ScheduledWork):
         async with self._turns, self._locks.hold(ids, Holder("replication", volumes[0])):
             started_at = self._clock.monotonic()
             try:
-                copy = await self._controller.read(lambda view: GroupCopy(view, self._broker, replication))
-                done = await copy.run(self._clock, self._ids)
+                replica = await self._send(volumes, replication.node_id)
             except NotFound:
                 self._not_before[key] = self._clock.now() + NOT_CREATED_RETRY
             except PyswarmError as error:
@@ -71,4 +82,32 @@ class VolumeReplicator(ScheduledWork):
                 )
                 await self._record(volumes, partial(with_copy_failure, new=failure, now=self._clock.now()))
             else:
-                await self._record(volumes, partial(with_copy, copy=done.copy), done.kept)
+                await self._record(volumes, partial(with_copy, copy=replica))
+
+    async def _send(self, volumes: Sequence[Volume], node_id: str) -> VolumeCopy:
+        """Create or update the volumes' replicas on a node, and return the record that they all get.
+
+        If this fails, the partly received data is discarded, and the node keeps the replicas that it had before."""
+
+        def read(view: View) -> tuple[Node | None, Node | None, list[Copy]]:
+            copies = [copy_between(view, self._broker, volume, node_id) for volume in volumes]
+            return view.node(volumes[0].node_id), view.node(node_id), copies
+
+        home, target, copies = await self._controller.read(read)
+        await require_data(self._broker, home, volumes)
+        known = {v.spec.name: replica.known for v in volumes if (replica := copy_on(v, node_id))}
+        generations = {volume.spec.name: generation_of(volume) for volume in volumes}
+        try:
+            sent = await send_group(self._broker, self._clock, self._ids, volumes, copies, known=known)
+            for volume in volumes:
+                await protect_replica(self._broker, target, volume, generations[volume.spec.name])
+            await self._settle(volumes, node_id, generations, copied=sent.at)
+        except BaseException:  # also when cancelled: the volume may be about to be removed
+            await within(CLEANUP_TIMEOUT, self._discard_incoming(volumes, node_id))
+            raise
+        return replace(sent, node_id=node_id)
+
+    async def _discard_incoming(self, volumes: Sequence[Volume], node_id: str) -> None:
+        with suppress(PyswarmError):  # an unreachable target cleans up at its next transfer
+            for volume in volumes:
+                await ask_node(self._broker, node_id, DiscardVolume(name=volume.spec.name))

@@ -44,25 +44,18 @@ class Locks:
         """Return a lock for work that no user is told about."""
         return self._locks[key]
 
-    async def acquire(self, key: str, holder: Holder) -> None:
-        await self._locks[key].acquire()
-        self._holders[key] = holder
-
     def pass_on(self, keys: Iterable[str], holder: Holder) -> None:
         """Name the work that now uses locks which the caller holds."""
         self._holders.update(dict.fromkeys(keys, holder))
-
-    def release(self, key: str) -> None:
-        del self._holders[key]
-        self._locks[key].release()
 
     @asynccontextmanager
     async def hold(self, keys: Iterable[str], holder: Holder) -> AsyncGenerator[None]:
         """Hold the keys' locks. They are acquired in sorted order to prevent deadlocks."""
         async with AsyncExitStack() as stack:
             for key in sorted(set(keys)):
-                await self.acquire(key, holder)
-                stack.callback(self.release, key)
+                await stack.enter_async_context(self._locks[key])
+                self._holders[key] = holder
+                stack.callback(self._holders.pop, key)
             yield
 
     @asynccontextmanager

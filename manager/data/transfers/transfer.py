@@ -9,6 +9,7 @@ import json
 import re
 from collections.abc import Callable, Mapping
 from contextlib import AbstractAsyncContextManager
+from dataclasses import dataclass
 from typing import Any
 
 from manager.core.broker import Conversation, LogBroker
@@ -140,32 +141,20 @@ def copy_between(view: View, broker: LogBroker, volume: Volume, target: str) -> 
     return Copy(broker, volume.spec.name, volume.node_id, target, address, moving=volume.move is not None)
 
 
+@dataclass(frozen=True, slots=True)
 class Copy:
-    """The transfer of a volume from `source` to `target`, which are node ids."""
+    """The transfer of the volume `name` from `source` to `target`, which are node ids."""
 
-    def __init__(
-        self,
-        broker: LogBroker,
-        name: str,
-        source: str,
-        target: str,
-        at: str = "",
-        *,
-        moving: bool = False,
-        into: str = "",
-    ) -> None:
-        """Set up a copy of the volume `name` from the node `source` to the node `target`.
-
-        `at` is the address at which the source reaches the target. Set `moving` if the volume is leaving the source.
-        With `into`, the transfers fill the volume of that name instead, which rules out `at`.
-        """
-        self._moving = moving
-        self.name = name
-        self._into = into or name
-        self._at = at
-        self._broker = broker
-        self.source = source
-        self._target = target
+    broker: LogBroker
+    name: str
+    source: str
+    target: str
+    at: str = ""
+    """The address at which the source reaches the target."""
+    moving: bool = False
+    """Whether the volume is leaving the source."""
+    into: str | None = None
+    """The volume that the transfers fill instead of `name`. That rules out `at`."""
 
     async def transfer(self, number: str, since: str = "") -> str:
         """Send the volume's changes to the target node, as one incremental transfer. Returns the transfer's id.
@@ -188,7 +177,7 @@ class Copy:
     async def send_staged(self, number: str, since: str) -> None:
         """Transfer this volume's data from a snapshot that the source node has already taken.
 
-        `GroupCopy` uses this for volumes that must be consistent with each other, and are therefore snapshotted
+        `send_group` uses this for volumes that must be consistent with each other, and are therefore snapshotted
         together.
         """
         await self._transfer(number, since, staged=True)
@@ -200,21 +189,21 @@ class Copy:
 
     async def _transfer(self, number: str, since: str, *, staged: bool = False) -> None:
         if not since:
-            size = await ask_node(self._broker, self.source, MeasureVolume(name=self.name))
-            await ask_node(self._broker, self._target, MakeSpace(name=self._into, size=size))
+            size = await ask_node(self.broker, self.source, MeasureVolume(name=self.name))
+            await ask_node(self.broker, self.target, MakeSpace(name=self.into or self.name, size=size))
         send = SendVolume(
             name=self.name,
             number=number,
             since=since,
-            to=self._target,
-            at=self._at,
+            to=self.target,
+            at=self.at,
             staged=staged,
-            moving=self._moving,
+            moving=self.moving,
         )
-        receive = ReceiveVolume(name=self._into, number=number, since=since, source=self.source)
+        receive = ReceiveVolume(name=self.into or self.name, number=number, since=since, source=self.source)
         async with (
-            open_command(self._broker, self._target, receive, eof=False) as receiving,
-            open_command(self._broker, self.source, send) as sending,
+            open_command(self.broker, self.target, receive, eof=False) as receiving,
+            open_command(self.broker, self.source, send) as sending,
         ):
             async with run_concurrently(_relay(sending, receiving), result_of(receiving)) as (
                 passing,
@@ -234,7 +223,7 @@ class Copy:
         request = EnsureImage(
             reference=spec.image, policy=task.spec.pull_policy, auth=task.spec.registry_auth
         )
-        await ask_node(self._broker, self._target, request)
+        await ask_node(self.broker, self.target, request)
 
     async def complete(self, *, links: bool = True) -> bool:
         """Return whether the source and target nodes have the same files in the volume. `links=False` leaves the files'
@@ -243,9 +232,9 @@ class Copy:
         return await self._digests_match(DigestVolume(name=self.name, links=links), links=links)
 
     async def _digests_match(self, source_request: DigestVolume, *, links: bool) -> bool:
-        arrived = DigestVolume(name=self._into, arriving=True, links=links)
+        arrived = DigestVolume(name=self.into or self.name, arriving=True, links=links)
         source_digest, target_digest = await asyncio.gather(
-            ask_node(self._broker, self.source, source_request), ask_node(self._broker, self._target, arrived)
+            ask_node(self.broker, self.source, source_request), ask_node(self.broker, self.target, arrived)
         )
         return source_digest == target_digest
 
@@ -257,28 +246,24 @@ class Copy:
         request = SettleVolume(
             name=self.name, labels=dict(labels), copied=0.0, generation=to_json(generation)
         )
-        return (await ask_node(self._broker, self._target, request))["kept"]
+        return (await ask_node(self.broker, self.target, request))["kept"]
 
     async def keep_as_replica(self, labels: Mapping[str, str], generation: Generation, now: float) -> None:
         """Keep the source's data as a replica, after the volume has moved to another node."""
         await ask_node(
-            self._broker,
+            self.broker,
             self.source,
             SettleVolume(name=self.name, labels=dict(labels), copied=now, generation=to_json(generation)),
         )
 
     async def clear(self) -> None:
         """Remove the source's data, after the volume has moved to another node."""
-        await ask_node(self._broker, self.source, RemoveVolume(name=self.name, force=True, moved=True))
+        await ask_node(self.broker, self.source, RemoveVolume(name=self.name, force=True, moved=True))
 
     async def discard(self) -> None:
         """Remove the data that the target node has received so far, and the source node's records of its transfers."""
-        for node in (self._target, self.source):
-            await ask_node(self._broker, node, DiscardVolume(name=self.name))
-
-    async def discard_incoming(self) -> None:
-        """Make the target node delete the incoming copy of the volume. A replica that it completed earlier is kept."""
-        await ask_node(self._broker, self._target, DiscardVolume(name=self.name))
+        for node in (self.target, self.source):
+            await ask_node(self.broker, node, DiscardVolume(name=self.name))
 
 
 async def download_backup(
@@ -317,42 +302,40 @@ def open_command(
 
 async def first_data(conversation: Conversation) -> bytes:
     """Return the first piece of data that an agent sends, or raise its error."""
-    async for answer in conversation.answers():
-        if answer.reply is not None and not _final(answer.reply) and answer.reply.kind == "data":
-            return answer.reply.data
-    raise Unavailable(f"the connection to node {conversation.node_name} was lost before it sent any data")
+    return (await _next_reply(conversation, "data")).data
 
 
 async def _relay(sending: Conversation, receiving: Conversation) -> None:
     async for answer in sending.answers():
-        reply = answer.reply
-        if reply is not None and reply.kind == "data":
-            await receiving.send(AnswerInput(command=NodeCommand(verb=reply.text, data=reply.data)))
-        elif reply is not None and _final(reply):
-            await receiving.send(AnswerInput(command=NodeCommand(eof=True)))
-            return
+        match answer.reply:
+            case NodeReply(kind="data") as reply:
+                await receiving.send(AnswerInput(command=NodeCommand(verb=reply.text, data=reply.data)))
+            case NodeReply(kind="result"):
+                await receiving.send(AnswerInput(command=NodeCommand(eof=True)))
+                return
+            case NodeReply(kind="error") as reply:
+                raise reply.error()
+            case _:
+                pass
     raise Unavailable(f"the connection to node {sending.node_name} was lost during the volume transfer")
 
 
 async def next_report(conversation: Conversation) -> tuple[Any, bool]:  # Any: the command's JSON
     """Return the next JSON that an agent sends as data or as its result, and whether it is the result."""
-    async for answer in conversation.answers():
-        if answer.reply is not None and _final(answer.reply):
-            return json.loads(answer.reply.text), True
-        if answer.reply is not None and answer.reply.kind == "data":
-            return json.loads(answer.reply.data), False
-    raise Unavailable(f"the connection to node {conversation.node_name} was lost before its command finished")
+    reply = await _next_reply(conversation, "data", "result")
+    is_result = reply.kind == "result"
+    return json.loads(reply.text if is_result else reply.data), is_result
 
 
 async def result_of(conversation: Conversation) -> Any:
+    return json.loads((await _next_reply(conversation, "result")).text)
+
+
+async def _next_reply(conversation: Conversation, *kinds: str) -> NodeReply:
+    """Return an agent's next reply of one of these kinds. Raises its error, or Unavailable if its replies end."""
     async for answer in conversation.answers():
-        if answer.reply is not None and _final(answer.reply):
-            return json.loads(answer.reply.text)
+        if answer.reply is not None and answer.reply.kind == "error":
+            raise answer.reply.error()
+        if answer.reply is not None and answer.reply.kind in kinds:
+            return answer.reply
     raise Unavailable(f"the connection to node {conversation.node_name} was lost before its command finished")
-
-
-def _final(reply: NodeReply) -> bool:
-    """Return whether the reply is the command's result. Raises the agent's error for an error reply."""
-    if reply.kind == "error":
-        raise reply.error()
-    return reply.kind == "result"

@@ -2,10 +2,9 @@
 
 import asyncio
 from abc import ABC, abstractmethod
-from collections.abc import AsyncGenerator, Callable, Coroutine, Iterable, Mapping, Sequence
-from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager, suppress
+from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from functools import partial
 
 from manager.core.broker import LogBroker
 from manager.core.controller import Controller
@@ -13,12 +12,15 @@ from manager.core.heartbeats import registration_time
 from manager.core.planner import Transaction
 from manager.core.state import Changed, View
 from manager.data.transfers.locks import Holder, Locks, Waiting
+from manager.data.transfers.transfer import ask_node
 from manager.data.volumes.users import about_work
 from manager.mounts.volume_generations import is_superseded, kept_volume, time_of_data, with_kept_data
+from pyswarm.api.node_commands import SettleVolumes
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
-from pyswarm.objects import Cluster, Node, NodeState, Reason, Volume
+from pyswarm.objects import Cluster, Generation, Node, NodeState, Reason, Volume
 from pyswarm.plumbing.clock import Clock, IdSource
 from pyswarm.plumbing.concurrency import within
+from pyswarm.rules.volumes.generations import to_json
 from pyswarm.rules.volumes.kept_data import lifetime
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
@@ -29,15 +31,6 @@ _MIN_PAUSE = 0.1
 """Seconds that keep overdue work which cannot start from spinning the loop."""
 MAX_CONCURRENT = 2
 """Maximum number of volumes copied concurrently."""
-
-
-@dataclass(frozen=True, slots=True)
-class KeptData:
-    """The other data that a replica's node had under the volumes' names, and has saved as new volumes."""
-
-    node_id: str
-    names: Mapping[str, str]
-    """The new volume's name, by the name of each volume that has one."""
 
 
 @dataclass(eq=False)
@@ -85,24 +78,28 @@ class VolumeWork:
         holders = (*self._locks.list_holders(repositories), *self._locks.list_backups())
         return next((holder for holder in holders if holder.volume not in volumes), None)
 
-    @asynccontextmanager
-    async def _queued(
+    async def _settle(
         self,
         volumes: Sequence[Volume],
-        repositories: Sequence[str],
-        *locks: AbstractAsyncContextManager[object],
-    ) -> AsyncGenerator[None]:
-        """Hold the locks. Until all are acquired, the volumes count as waiting for other work on the repositories."""
-        names = [volume.spec.name for volume in volumes]
-        async with AsyncExitStack() as stack:
-            self._waiting.update(dict.fromkeys(names, partial(self._find_holder, volumes, repositories)))
-            try:
-                for lock in locks:
-                    await stack.enter_async_context(lock)
-            finally:
-                for name in names:
-                    self._waiting.pop(name, None)
-            yield
+        node_id: str,
+        generations: Mapping[str, Generation],
+        *,
+        copied: float = 0.0,
+    ) -> None:
+        """Have a node switch to the data that has arrived for these volumes, and record what it has kept instead of
+        overwriting it. `generations` are by name. With `copied`, the data is a replica of that time."""
+        labels = {volume.spec.name: dict(volume.spec.labels) for volume in volumes}
+        marks = {name: to_json(generation) for name, generation in generations.items()}
+        request = SettleVolumes(labels=labels, copied=copied, generations=marks)
+        kept = await ask_node(self._broker, node_id, request)
+
+        def record(tx: Transaction) -> None:
+            for volume in volumes:  # the node has that data, whatever became of the volume
+                if name := kept.get(volume.spec.name):
+                    record_kept(tx, volume, name, node_id)
+
+        if any(kept.values()):
+            await self._controller.submit(record)
 
 
 @dataclass(eq=False)
@@ -135,14 +132,9 @@ class ScheduledWork(VolumeWork, ABC):
                 if work is not None and _outdates_work(*change.of(Volume)):
                     work.cancel()
 
-    async def _record(
-        self,
-        volumes: Sequence[Volume],
-        change: Callable[[Volume], Volume],
-        kept: KeptData | None = None,
-    ) -> None:
+    async def _record(self, volumes: Sequence[Volume], change: Callable[[Volume], Volume]) -> None:
         """Apply `change` to the store record of each volume, in one transaction. A volume is skipped if it has moved to
-        another node or got other data since `volumes` was read. The transaction also records the `kept` volumes."""
+        another node or got other data since `volumes` was read."""
 
         def write(tx: Transaction) -> None:
             for volume in volumes:
@@ -151,9 +143,6 @@ class ScheduledWork(VolumeWork, ABC):
                     changed = change(current)
                     if changed != current:
                         tx.put(changed)
-                # The node has that data, whatever became of the volume.
-                if kept is not None and volume.spec.name in kept.names:
-                    record_kept(tx, volume, kept.names[volume.spec.name], kept.node_id)
 
         with suppress(Conflict, Unavailable):  # the next leader does the work again
             await self._controller.submit(write)

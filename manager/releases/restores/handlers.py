@@ -1,7 +1,7 @@
 """The Control methods that plan a stack's restore, and download what it needs. A replacement then commits it."""
 
-from collections.abc import AsyncGenerator
-from contextlib import suppress
+from collections.abc import AsyncGenerator, Awaitable, Sequence
+from contextlib import aclosing, suppress
 from dataclasses import dataclass, replace
 from functools import partial
 
@@ -11,6 +11,7 @@ from manager.core.broker import LogBroker
 from manager.core.controller import Controller
 from manager.core.factory import ObjectFactory
 from manager.core.planner import Transaction
+from manager.core.state import View
 from manager.core.writes import dry_run, when_free
 from manager.data.backups.catalog import RestorePointCatalog
 from manager.data.replacements.basis import read_basis
@@ -88,21 +89,15 @@ class RestoreService:
             await self._fetch_images(request.code, peer, dry_run=False)
             return
         backup, scratch = await self.controller.submit(partial(dry_run, partial(self._locate, request, peer)))
-        async with run_concurrently(self._fill(scratch, backup, request.snapshot)) as (filling,):
-            while not filling.done():
-                await until_first(filling, timeout=PROGRESS_PERIOD)
-                with suppress(PyswarmError):  # the download reports it
-                    asked = TransferProgress(name=scratch.spec.name)
-                    if transfer := await ask_node(self.broker, scratch.node_id, asked):
-                        yield DownloadProgress(done=transfer["done"], total=transfer["total"])
-            filling.result()
+        filling = self._fill(scratch, backup, request.snapshot)
+        async with aclosing(follow_filling(self.broker, filling, [scratch])) as reports:
+            async for progress in reports:
+                yield progress
 
     def _locate(self, request: DownloadRequest, peer: Peer, tx: Transaction) -> tuple[BackUpVolume, Volume]:
         """Return the settings of the volume's backups, and the scratch volume."""
         access, view = self.permissions.begin(tx, peer), tx.view
-        scratch, volume = (view.by_name(Volume, name) for name in (request.scratch, request.volume))
-        if scratch is None or not scratch.is_scratch or not access.may("operator", stack_of(scratch)):
-            raise NoSuchObject("volume", request.scratch)
+        scratch, volume = find_scratch(view, access, request.scratch), view.by_name(Volume, request.volume)
         if volume is None or stack_of(volume) != request.code.stack:
             raise NoSuchObject("volume", request.volume)
         if volume.replacement and request.volume in volume.replacement.created:
@@ -133,6 +128,31 @@ class RestoreService:
                 f"the image {missing[0]}: bring back a node that has it, or choose another time"
             )
         return saved
+
+
+def find_scratch(view: View, access: Access, name: str) -> Volume:
+    """Return a scratch volume that the user may fill. Raises NoSuchObject."""
+    scratch = view.by_name(Volume, name)
+    if scratch is None or not scratch.is_scratch or not access.may("operator", stack_of(scratch)):
+        raise NoSuchObject("volume", name)
+    return scratch
+
+
+async def follow_filling(
+    broker: LogBroker, work: Awaitable[None], scratch: Sequence[Volume]
+) -> AsyncGenerator[DownloadProgress]:
+    """Run the work that fills these scratch volumes, and yield its progress meanwhile."""
+    async with run_concurrently(work) as (filling,):
+        while not filling.done():
+            await until_first(filling, timeout=PROGRESS_PERIOD)
+            with suppress(PyswarmError):  # the work reports it
+                answers = [
+                    await ask_node(broker, v.node_id, TransferProgress(name=v.spec.name)) for v in scratch
+                ]
+                if transfers := list(filter(None, answers)):
+                    done, total = sum(t["done"] for t in transfers), sum(t["total"] for t in transfers)
+                    yield DownloadProgress(done=done, total=total)
+        filling.result()
 
 
 def _require_operator(access: Access, stack: str) -> None:

@@ -1,7 +1,7 @@
 """The Control methods that plan a stack's refresh from another, and copy its files. A replacement then commits it."""
 
 from collections.abc import AsyncGenerator, Sequence
-from contextlib import suppress
+from contextlib import aclosing
 from dataclasses import dataclass, replace
 from functools import partial
 
@@ -18,7 +18,7 @@ from manager.data.replacements.refreshes import authorize_refresh
 from manager.data.replicas.group_transfer import send_group
 from manager.data.transfers.stored_data import require_data
 from manager.data.transfers.transfer import Copy, ask_node
-from manager.releases.restores.handlers import PROGRESS_PERIOD
+from manager.releases.restores.handlers import find_scratch, follow_filling
 from manager.releases.restores.refresh_plans import plan_refresh
 from manager.releases.restores.restore_plans import plan_restore
 from pyswarm.api import (
@@ -31,12 +31,11 @@ from pyswarm.api import (
     RestorePointsRequest,
     RestorePointsResponse,
 )
-from pyswarm.api.node_commands import SettleVolume, TransferProgress
-from pyswarm.errors import Conflict, NoSuchObject, PyswarmError
+from pyswarm.api.node_commands import SettleVolume
+from pyswarm.errors import Conflict, NoSuchObject
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Volume
 from pyswarm.plumbing.clock import Clock, RandomIds
-from pyswarm.plumbing.concurrency import run_concurrently, until_first
 from pyswarm.plumbing.grouping import group_by
 from pyswarm.transport.rpc import Peer
 
@@ -87,11 +86,10 @@ class RefreshService:
 
         pairs = await self.controller.read_latest(locate)
         for _, batch in sorted(group_by(pairs, lambda pair: pair.turn).items()):
-            async with run_concurrently(self._copy_together(batch)) as (copying,):
-                while not copying.done():
-                    await until_first(copying, timeout=PROGRESS_PERIOD)
-                    yield await self._measure(batch)
-                copying.result()
+            scratch = [pair.scratch for pair in batch]
+            async with aclosing(follow_filling(self.broker, self._copy_together(batch), scratch)) as reports:
+                async for progress in reports:
+                    yield progress
         # A 0.10.0 client does not pass the plan's basis on, and a move may have taken files away.
         for before, after in zip(pairs, await self.controller.read_latest(locate), strict=True):
             if (before.source.id, before.source.generation) != (after.source.id, after.source.generation):
@@ -110,21 +108,9 @@ class RefreshService:
         for pair in batch:
             await ask_node(self.broker, pair.scratch.node_id, SettleVolume(name=pair.scratch.spec.name))
 
-    async def _measure(self, batch: Sequence[_Pair]) -> DownloadProgress:
-        done = 0
-        with suppress(PyswarmError):  # the copy reports it
-            for scratch in (pair.scratch for pair in batch):
-                transfer = await ask_node(
-                    self.broker, scratch.node_id, TransferProgress(name=scratch.spec.name)
-                )
-                done += transfer["done"] if transfer else 0
-        return DownloadProgress(done=done)
-
 
 def _find_pair(view: View, access: Access, source_name: str, scratch_name: str) -> _Pair:
-    source, scratch = view.by_name(Volume, source_name), view.by_name(Volume, scratch_name)
+    source = view.by_name(Volume, source_name)
     if source is None or not source.node_id or not access.may("operator", stack_of(source)):
         raise NoSuchObject("volume", source_name)
-    if scratch is None or not scratch.is_scratch or not access.may("operator", stack_of(scratch)):
-        raise NoSuchObject("volume", scratch_name)
-    return _Pair(source, scratch)
+    return _Pair(source, find_scratch(view, access, scratch_name))

@@ -363,7 +363,7 @@ async def test_a_hanging_backup_holds_up_no_replica_and_no_other_backup(
 
     monkeypatch.setattr("manager.data.backups.steps.Part.prepare", hang)
     monkeypatch.setattr("manager.data.backups.scheduler.SLOT_TIMEOUT", 0.01)
-    monkeypatch.setattr("manager.data.replicas.group_transfer.GroupCopy.run", replicate)
+    monkeypatch.setattr("manager.data.replicas.replicator.VolumeReplicator._send", replicate)
     home = Node(id="n1", status=NodeStatus(state=NodeState.READY))
     specs = [
         VolumeSpec(name=v, copies=2, backup=BackupSpec(to=f"/{v}", secret="key", every=3600.0)) for v in "abc"
