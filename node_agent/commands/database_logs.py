@@ -13,8 +13,9 @@ from node_agent.interfaces import RuntimePort
 from node_agent.storage import confined
 from node_agent.threads import in_thread
 from node_agent.volumes import disk
+from node_agent.volumes.backup import backups_of
 from node_agent.volumes.moves import VolumeMoves
-from node_agent.volumes.postgres_log.log_repository import LogRepository, backups_of
+from node_agent.volumes.postgres_log.log_repository import LogRepository
 from node_agent.volumes.postgres_log.log_segments import Segments
 from node_agent.volumes.postgres_log.log_server import LogServer
 from node_agent.volumes.postgres_log.log_shipper import LogShipper

@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import aclosing, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
 
@@ -12,7 +12,7 @@ from node_agent.commands.databases import BackupDumps, DatabaseCommands
 from node_agent.task_storage.storage import Storage
 from node_agent.threads import in_thread
 from node_agent.volumes import checkpoints, disk
-from node_agent.volumes.backup import BackupJob, Pace, Retention
+from node_agent.volumes.backup import BackupJob, Pace, Retention, backups_of
 from node_agent.volumes.copy import TAR
 from node_agent.volumes.freeze import FreezeHooks
 from node_agent.volumes.moves import VolumeMoves
@@ -221,7 +221,7 @@ class VolumeCommands:
         dumps = BackupDumps(self._databases)
         jobs = [
             BackupJob(
-                repository=_repository_of(volume, volume.name),
+                repository=backups_of(volume),
                 data=await in_thread(self._moves.data, volume.name),
                 round=request.round,
                 keep=volume.keep,
@@ -260,16 +260,16 @@ class VolumeCommands:
     async def _prune_backups(self, request: ask.PruneBackups, exchange: Exchange) -> ask.BackupsPruned:
         def read_retention(arguments: str) -> Retention:
             volume = ask.read(ask.BackUpVolume, arguments)
-            repository = _repository_of(volume, volume.name)
-            return Retention(repository=repository, keep=volume.keep, log_retention=volume.log_retention)
+            return Retention(
+                repository=backups_of(volume), keep=volume.keep, log_retention=volume.log_retention
+            )
 
         groups = [list(map(read_retention, group)) for group in request.groups]
         return await self._moves.backups.prune(*groups, pace=Pace(exchange))
 
     async def _list_backups(self, request: ask.ListBackups, exchange: Exchange) -> Sequence[ask.Backup]:
-        repository = _repository_of(request, request.name)
         try:
-            return await self._moves.backups.list(repository)
+            return await self._moves.backups.list(backups_of(request))
         except Invalid as error:
             if is_missing(error):
                 raise NotFound(f"volume {request.name}: no backup repository was found: {error}") from None
@@ -284,29 +284,18 @@ class VolumeCommands:
         return self._moves.backups.progress(request.name)
 
     async def _verify(self, request: ask.VerifyBackup, exchange: Exchange) -> ask.Verified:
-        repository = _repository_of(request, request.name)
-        return await self._moves.backups.verify(repository, request.snapshot)
+        return await self._moves.backups.verify(backups_of(request), request.snapshot)
 
     async def _extract(self, request: ask.ExtractBackup, exchange: Exchange) -> ask.Extracted:
-        repository = _repository_of(request, request.name)
         return await self._moves.backups.extract(
-            repository, request.snapshot, request.path, exchange.send, dump=request.dump
+            backups_of(request), request.snapshot, request.path, exchange.send, dump=request.dump
         )
 
     async def _restore(self, request: ask.RestoreVolume, exchange: Exchange) -> ask.Restored:
-        repository = _repository_of(request, request.source or request.name)
+        repository = replace(backups_of(request), volume=request.source or request.name)
         return {
             "series": await self._moves.restore(request.name, repository, request.snapshot, request.number)
         }
-
-
-def _repository_of(
-    request: ask.BackUpVolume | ask.ListBackups | ask.VerifyBackup | ask.ExtractBackup | ask.RestoreVolume,
-    volume: str,
-) -> Repository:
-    return Repository(
-        to=request.to, secret=request.secret, volume=volume, series=request.series, stack=request.stack
-    )
 
 
 def _freeze_hooks(freeze: ask.Still) -> FreezeHooks:

@@ -22,7 +22,7 @@ from node_agent.volumes.copy import MIRROR, Freeze, VolumeSender, mirror
 from node_agent.volumes.kept import KeptVolumes
 from node_agent.volumes.programs import shell
 from node_agent.volumes.store import remove_tree
-from pyswarm.api.node_commands import Backup, BackupsPruned, Extracted, Transfer, Verified
+from pyswarm.api.node_commands import Backup, BackupsPruned, BackupsRequest, Extracted, Transfer, Verified
 from pyswarm.docker.time_parsing import parse_rfc3339
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.plumbing.clock import RandomIds
@@ -129,6 +129,12 @@ class _Opened:
 
     round: str
     listing: _Listing | None = None
+
+
+def backups_of(request: BackupsRequest[Any]) -> Repository:
+    return Repository(
+        to=request.to, secret=request.secret, volume=request.name, series=request.series, stack=request.stack
+    )
 
 
 class Pace:

@@ -13,8 +13,7 @@ from pathlib import Path
 from types import SimpleNamespace
 
 from node_agent.commands.database_logs import DatabaseLogCommands
-from node_agent.volumes.backup import BackupJob, VolumeBackups
-from node_agent.volumes.postgres_log.log_repository import backups_of
+from node_agent.volumes.backup import BackupJob, VolumeBackups, backups_of
 from pyswarm.api import node_commands as ask
 from pyswarm.objects import LogState, Task
 from pyswarm.operations.backups import replay

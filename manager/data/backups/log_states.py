@@ -82,9 +82,7 @@ def with_repositories[RequestT: LogRequest[Any]](
     settings = backup_settings(volume, view.settings)
     assert settings is not None, "`backup_of` has raised otherwise"
     log_to = log_location(volume.spec.name, settings, view.settings)
-    return replace(
-        request, to=backup.to, log_to=log_to, secret=backup.secret, series=backup.series, stack=backup.stack
-    )
+    return replace(request.with_repository_of(backup), log_to=log_to)
 
 
 def ship_request(view: View, volume: Volume, server: Server, unseal: Unseal, new_history: str) -> ShipLog:

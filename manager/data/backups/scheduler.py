@@ -333,7 +333,7 @@ def with_repository(view: View, command: NodeCommand, unseal: Unseal, *, admin: 
     node = command.node or (volume.node_id if view.is_ready(volume.node_id) else "")
     by_id = BackupReference.parse(request.snapshot).snapshot != LATEST
     stack = "" if admin and (all_stacks or by_id) else backup.stack
-    request = replace(request, to=backup.to, secret=backup.secret, series=backup.series, stack=stack)
+    request = replace(request.with_repository_of(backup), stack=stack)
     return replace(command, node=node, args=request.arguments())
 
 

@@ -105,10 +105,7 @@ def backup_of(view: View, volume: Volume, unseal: Callable[[bytes], bytes]) -> B
 def list_request(view: View, volume: Volume, unseal: Callable[[bytes], bytes]) -> ListBackups:
     """Return the node command that lists the volume's backups. Raises Invalid if the volume has no backup repository or
     its secret is missing."""
-    backup = backup_of(view, volume, unseal)
-    return ListBackups(
-        name=backup.name, to=backup.to, secret=backup.secret, series=backup.series, stack=backup.stack
-    )
+    return ListBackups(name=volume.spec.name).with_repository_of(backup_of(view, volume, unseal))
 
 
 def _own_secret(view: View, volume: Volume, backup: BackupSpec, unseal: Callable[[bytes], bytes]) -> str:
@@ -272,17 +269,8 @@ async def download_backup(
     """Fill a scratch volume with a backup that the command `backup` made, and return its series.
 
     The node does not download it again for a repeated request."""
-    request = RestoreVolume(
-        name=scratch,
-        to=backup.to,
-        secret=backup.secret,
-        snapshot=backup_id,
-        number=backup_id,
-        series=backup.series,
-        stack=backup.stack,
-        source=backup.name,
-    )
-    restored = await ask_node(broker, node_id, request)
+    request = RestoreVolume(name=scratch, source=backup.name, snapshot=backup_id, number=backup_id)
+    restored = await ask_node(broker, node_id, request.with_repository_of(backup))
     await ask_node(broker, node_id, SettleVolume(name=scratch))
     return restored["series"]
 

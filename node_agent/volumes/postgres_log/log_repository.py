@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import parse_qsl, urlencode
 
+from node_agent.volumes.backup import backups_of
 from pyswarm.api.node_commands import LogRequest
 from pyswarm.errors import Invalid
 from pyswarm.restic.repository import (
@@ -24,13 +25,6 @@ from pyswarm.rules.backups.log_windows import LogSource, Window
 _HOST = "--host=pyswarm-log"
 _FRUGAL = "GOMAXPROCS=1\nGOGC=20\n"
 """restic runs beside the database all day. The user's own lines come later, and so win."""
-
-
-def backups_of(request: LogRequest[Any]) -> Repository:
-    """Return the repository with the base copies."""
-    return Repository(
-        to=request.to, secret=request.secret, volume=request.name, series=request.series, stack=request.stack
-    )
 
 
 def piece_name(position: int) -> str:

@@ -11,8 +11,8 @@ from pathlib import Path
 
 from node_agent.threads import in_thread
 from node_agent.volumes import disk
-from node_agent.volumes.backup import VolumeBackups
-from node_agent.volumes.postgres_log.log_repository import LogRepository, backups_of, piece_name
+from node_agent.volumes.backup import VolumeBackups, backups_of
+from node_agent.volumes.postgres_log.log_repository import LogRepository, piece_name
 from node_agent.volumes.postgres_log.log_server import LogServer, Survey
 from node_agent.volumes.store import remove_tree
 from pyswarm.api.node_commands import ShipLog, Shipped

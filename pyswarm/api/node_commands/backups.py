@@ -1,11 +1,31 @@
 """Node commands that create, list, verify and restore backups of volumes and images."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import field
-from typing import Literal, NotRequired, TypedDict
+from dataclasses import field, replace
+from typing import Any, Literal, NotRequired, Self, TypedDict
 
 from pyswarm.api.node_commands.request import NodeRequest, Nothing
 from pyswarm.plumbing.message import dataclass
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class BackupsRequest[Answer](NodeRequest[Answer]):
+    """The fields that lead to a volume's backups. When a client reads these, the manager sets all but `name`."""
+
+    name: str
+    to: str = ""
+    """The repository."""
+    secret: str = ""
+    """The contents of the secret with its password and credentials."""
+    series: str = ""
+    """The id of the backup series, which tells this volume's backups from those of an earlier volume with the same
+    name. It decides what "latest" is, and only its backups are pruned."""
+    stack: str = ""
+    """The volume's stack, if all stacks share the repository. It is recorded with a backup, so that a volume of
+    another stack cannot reach the backup by taking the same name."""
+
+    def with_repository_of(self, other: BackupsRequest[Any]) -> Self:
+        return replace(self, to=other.to, secret=other.secret, series=other.series, stack=other.stack)
 
 
 class BackedUp(TypedDict):
@@ -13,19 +33,12 @@ class BackedUp(TypedDict):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class BackUpVolume(NodeRequest[Nothing]):
+class BackUpVolume(BackupsRequest[Nothing]):
     """One volume's part of `BackUpVolumes` or `PruneBackups`, never sent alone. See `pyswarm.specs.BackupSpec`."""
 
     verb = "volume.backup"
-    name: str
-    to: str
-    secret: str
-    """The contents of the secret with the backup repository's password and credentials."""
     keep: Mapping[str, str] = field(default_factory=dict[str, str])
     still: Mapping[str, Sequence[str]] = field(default_factory=dict[str, Sequence[str]])
-    series: str = ""
-    """The id of the backup series, which tells this volume's backups from those of an earlier volume with the same
-    name. The retention rules in `keep` apply only to backups of this series."""
     provisional: bool = False
     """Mark the backup as provisional if an earlier volume with the same name has backups. A restore of `latest` then
     refuses to guess between them."""
@@ -33,9 +46,6 @@ class BackUpVolume(NodeRequest[Nothing]):
     """Fail if the repository is missing, instead of creating it."""
     shared: bool = False
     """Whether `to` is the cluster's data repository."""
-    stack: str = ""
-    """The volume's stack, if all stacks share the repository. It is recorded with the backup, so that a volume of
-    another stack cannot reach the backup by taking the same name."""
     generation: str = ""
     """The id of the data's generation, which is recorded with the backup."""
     group: tuple[str, ...] = ()
@@ -118,19 +128,10 @@ class Backup(TypedDict):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class ListBackups(NodeRequest[Sequence[Backup]]):
-    """List the backups made under a volume's name, oldest first.
-
-    The field `to` is the backup repository, and the field `secret` has its password and credentials. When a client
-    sends this command, the manager fills in both."""
+class ListBackups(BackupsRequest[Sequence[Backup]]):
+    """List the backups made under a volume's name, oldest first."""
 
     verb = "volume.backups"
-    name: str
-    to: str = ""
-    secret: str = ""
-    stack: str = ""
-    """See `BackUpVolume.stack`. The manager fills it in, and `series`."""
-    series: str = ""
     all_stacks: bool = False
     """Include the backups from outside the volume's stack. Only administrators may."""
 
@@ -142,21 +143,11 @@ class Verified(TypedDict):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class VerifyBackup(NodeRequest[Verified]):
-    """Verify a backup by restoring it to a scratch directory and checking its content.
-
-    The field `to` is the backup repository, and the field `secret` has its password and credentials. When a client
-    sends this command, the manager fills in both."""
+class VerifyBackup(BackupsRequest[Verified]):
+    """Verify a backup by restoring it to a scratch directory and checking its content."""
 
     verb = "volume.verify"
-    name: str
     snapshot: str = "latest"
-    to: str = ""
-    secret: str = ""
-    series: str = ""
-    """The volume's series, which decides what "latest" is. The manager fills it in."""
-    stack: str = ""
-    """See `BackUpVolume.stack`. The manager fills it in."""
 
 
 class Extracted(TypedDict):
@@ -169,22 +160,15 @@ class Extracted(TypedDict):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class ExtractBackup(NodeRequest[Extracted]):
-    """Stream a file's content from a backup, or a directory as a tar archive whose names start with `volume/PATH`.
-
-    The manager fills in `to`, `secret`, `series` and `stack`, as for `VerifyBackup`."""
+class ExtractBackup(BackupsRequest[Extracted]):
+    """Stream a file's content from a backup, or a directory as a tar archive whose names start with `volume/PATH`."""
 
     verb = "volume.extract"
-    name: str
     path: str
     """Relative to the volume's root. With `dump`, a service's name."""
     dump: bool = False
     """Read the database dump that was made with the backup."""
     snapshot: str = "latest"
-    to: str = ""
-    secret: str = ""
-    series: str = ""
-    stack: str = ""
 
 
 TransferPhase = Literal["waiting", "preparing", "dumping", "uploading", "downloading"]
@@ -214,23 +198,16 @@ class Restored(TypedDict):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class RestoreVolume(NodeRequest[Restored]):
+class RestoreVolume(BackupsRequest[Restored]):
     """Download a backup into a staging copy of the volume, like the one that `ReceiveVolume` writes. A later
     `SettleVolume` replaces the volume's data with that copy."""
 
     verb = "volume.restore"
-    name: str
-    to: str
-    secret: str
     snapshot: str
     number: str = ""
     """The id of this transfer. Data that has already arrived under this id is not downloaded again."""
     source: str = ""
     """The name of the volume that was backed up, if it is not `name`."""
-    series: str = ""
-    """The series of the volume whose backups are read."""
-    stack: str = ""
-    """See `BackUpVolume.stack`. The manager fills it in."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

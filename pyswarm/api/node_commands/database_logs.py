@@ -5,21 +5,16 @@ A *position* is a log sequence number: the count of the log's bytes since the da
 from collections.abc import Sequence
 from typing import TypedDict
 
-from pyswarm.api.node_commands.backups import Backup
+from pyswarm.api.node_commands.backups import Backup, BackupsRequest
 from pyswarm.api.node_commands.request import NodeRequest, Nothing
 from pyswarm.plumbing.message import dataclass
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class LogRequest[Answer](NodeRequest[Answer]):
-    """The fields that lead to a volume's backups and log. The manager fills in all but `name`."""
+class LogRequest[Answer](BackupsRequest[Answer]):
+    """Also leads to the repository of the volume's log, which the manager fills in too."""
 
-    name: str
-    to: str = ""
     log_to: str = ""
-    secret: str = ""
-    series: str = ""
-    stack: str = ""
 
 
 class Shipped(TypedDict):
