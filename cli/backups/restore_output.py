@@ -2,7 +2,6 @@
 
 import sys
 from collections.abc import Collection
-from dataclasses import replace
 
 import click
 
@@ -22,7 +21,6 @@ from pyswarm.operations.backups.events import Notice
 from pyswarm.plumbing.clock import Clock
 from pyswarm.rules.backups import rehearsal
 from pyswarm.rules.domains.descriptions import utc
-from pyswarm.rules.volumes.backup_rules import exclusion
 from pyswarm.rules.volumes.held_volumes import services_needing
 from pyswarm.rules.volumes.volume_owners import display_name
 
@@ -122,14 +120,10 @@ def list_missing(report: Report) -> list[str]:
 
 
 def check_complete(report: Report) -> None:
-    """Raise an error unless the selected stacks have all their data, and run.
-
-    Kept volumes do not count: the cluster makes them by itself, and never backs them up."""
+    """Raise an error unless the selected stacks have all their data, and run."""
     if report.file_error is not None:
         raise report.file_error
-    kept = {name for name, volume in report.volumes.needed.items() if exclusion(volume) == "kept"}
-    lost = {name: why for name, why in report.volumes.lost.items() if name not in kept}
-    if list_missing(replace(report, volumes=replace(report.volumes, lost=lost))):
+    if list_missing(report):
         raise PyswarmError("the cluster runs, but the restore is incomplete: see what was not restored above")
     if stopped := [service.spec.name for service, _ in services.unconverged(report.status)]:
         raise PyswarmError(f"the cluster runs, but these services do not: {human.list_first(stopped, 5)}")

@@ -19,6 +19,7 @@ from pyswarm.plumbing.printable import plain
 from pyswarm.remote.wait import (
     MOST_REASONS,
     NotConverged,
+    Unseen,
     Wait,
     closing_lines,
     converged,
@@ -84,14 +85,8 @@ class _NewCauses:
         return [prefix + text] if text else []
 
 
-class View:
+class View(Unseen):
     """The base progress display, which shows nothing. It is used for `--quiet`."""
-
-    def show(self, found: Sequence[Progress], waiting: float) -> None:
-        del found, waiting
-
-    def finish(self, found: Sequence[Progress]) -> None:
-        del found
 
     def close(self) -> None:
         pass

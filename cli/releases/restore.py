@@ -78,8 +78,8 @@ async def plan_and_restore(
         await show_outcome(client, plan.stack, wording.describe_outcome(plan), brief=True)
     for data in restored.beyond_undo:
         warn(str(data))
-    if restored.undo_command:
-        warn(f"To undo this, run `{restored.undo_command}`")
+    if restored.way_back:
+        warn(f"To undo this, run `{restored.way_back}`")
 
 
 def _show_plan(plan: RestorePlan, request: PlanRestoreRequest) -> None:

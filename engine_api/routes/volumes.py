@@ -21,6 +21,7 @@ from pyswarm.objects import Volume
 from pyswarm.operations.volumes import deletion as volume_deletion
 from pyswarm.plumbing.clock import RandomIds
 from pyswarm.remote import node_client
+from pyswarm.rules.volumes.data_loss import mounted_names
 from pyswarm.rules.volumes.kept_data import without_kept
 
 Row = Mapping[str, Any]
@@ -52,8 +53,8 @@ async def ls(call: Call) -> web.Response:
     known = {volume.spec.name for volume in await client.volumes()} if pairs else set(found)
     used: set[str] = set()
     if any(key == "dangling" for key, _ in pairs):
-        used = await volume_deletion.mounted(client)
-        used |= {each["Name"] for each in await node_client.ask(client, ListVolumes()) if each.get("Tasks")}
+        in_use, rows = mounted_names(await client.services()), await node_client.ask(client, ListVolumes())
+        used = {each["Name"] for each in rows if each.get("Tasks") or in_use(each["Name"])}
     for name, row in (await _on_node(client)).items():
         if name not in known and _passes(row, pairs, used=name in used):
             found[name] = row

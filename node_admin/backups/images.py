@@ -13,7 +13,7 @@ from pyswarm.errors import PyswarmError, Unavailable
 from pyswarm.images.image_sources import ImageSources, find_sources
 from pyswarm.objects import Service
 from pyswarm.operations.backups.events import Notice, OnNotice
-from pyswarm.plumbing.concurrency import run_concurrently
+from pyswarm.plumbing.concurrency import run_all
 from pyswarm.remote import node_client
 from pyswarm.restic import image_snapshots
 from pyswarm.restic.repository import Repository, is_missing
@@ -119,8 +119,7 @@ async def _download(
                 failures[image] = f"its backup {snapshot.id[:8]} cannot be restored ({error})"
             on_event(LoadingEnded(image))
 
-    async with run_concurrently(*map(download, snapshots)) as downloads:
-        await asyncio.gather(*downloads)
+    await run_all(map(download, snapshots))
     return failures
 
 

@@ -24,7 +24,7 @@ from pyswarm.operations.backups.events import Notice, Transferring
 from pyswarm.operations.backups.progress import follow_group
 from pyswarm.operations.backups.volume_restore import older_backup_remedy
 from pyswarm.operations.volumes.copies import arrived
-from pyswarm.plumbing.concurrency import run_concurrently
+from pyswarm.plumbing.concurrency import run_all, run_concurrently
 from pyswarm.remote import node_client
 from pyswarm.restic.repository import Repository
 from pyswarm.rules.backups import secret_file
@@ -215,8 +215,7 @@ class Downloads:
             async with turns:
                 await self._fetch_group(recovery, group, settings)
 
-        async with run_concurrently(*map(fetch_in_turn, groups)) as downloads:
-            await asyncio.gather(*downloads)
+        await run_all(map(fetch_in_turn, groups))
 
     async def _fetch_group(
         self, recovery: VolumeRecovery, group: Sequence[Volume], cluster: ClusterSpec

@@ -2,7 +2,7 @@
 
 `pyswarm backup --status`, `doctor` and the web UI all show this result."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Literal
@@ -14,7 +14,7 @@ from pyswarm.objects import Cluster, Reason, Service, Volume
 from pyswarm.rules.backups.image_rules import pending_images, verification_of
 from pyswarm.rules.data.mounts import written_sources
 from pyswarm.rules.volumes.backup_rules import (
-    Exclusion,
+    EXCLUSION_CAUSES,
     as_used_by,
     data_settings,
     exclusion,
@@ -80,11 +80,6 @@ _STOP_PRUNING = (
 _REPAIR = (
     "check the destination with `restic check`, then run `pyswarm backup --now`, which verifies it again"
 )
-_EXCLUDED: Mapping[Exclusion, str] = {
-    "per-node": "each node has its own data",
-    "external": "its driver options name a type or device",
-    "kept": "it holds the replaced data of another volume",
-}
 
 
 def protection(
@@ -193,7 +188,11 @@ def _of_volume(volume: Volume, now: float) -> Protection:
             return replace(result, status=Status.OPTED_OUT)
         if holds_unchanged_file(volume):
             return replace(result, status=Status.IN_PROJECT)
-        return replace(result, detail=_EXCLUDED[excluded]) if excluded else replace(result, remedy=_SET_UP)
+        return (
+            replace(result, detail=EXCLUSION_CAUSES[excluded])
+            if excluded
+            else replace(result, remedy=_SET_UP)
+        )
     result, failed = replace(result, destination=without_password(settings.to)), failures(volume)
     retry = f"fix the cause, then run `pyswarm volume backup {name}`"
     if why := failed.get("backup"):

@@ -184,6 +184,16 @@ class View(Protocol):
         ...
 
 
+class Unseen:
+    """A `View` that shows nothing."""
+
+    def show(self, found: Sequence[Progress], waiting: float) -> None:
+        pass
+
+    def finish(self, found: Sequence[Progress]) -> None:
+        pass
+
+
 async def converged(client: Client, what: Wait, clock: Clock, view: View) -> None:
     """Wait until every service has converged and stayed so for the `monitor` period of its update configuration.
 

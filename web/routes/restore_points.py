@@ -15,12 +15,12 @@ from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.objects import Reason
 from pyswarm.operations.backups import restore_wording as wording
 from pyswarm.operations.backups.stack_restore import (
-    RestoredStack,
     find_restore_risks,
     plan_restore,
     restore_stack,
 )
 from pyswarm.operations.volumes.events import Event, Notice
+from pyswarm.operations.volumes.replacing import Replaced
 from pyswarm.plumbing.concurrency import Background, until_first
 from pyswarm.rules.backups.times import format_time, parse_time
 from pyswarm.status.risks import is_refusing, name_refusing, risk_id, risk_name
@@ -129,7 +129,7 @@ async def restore(call: Call) -> web.StreamResponse:
         outcome = {
             "text": wording.describe_outcome(plan, zone),
             "notes": list(map(str, restored.beyond_undo)),
-            "can_undo": bool(restored.undo_command),
+            "can_undo": bool(restored.way_back),
         }
         await socket.send_json({"outcome": outcome})
     return socket.response
@@ -151,7 +151,7 @@ def _group_refusing(risks: Sequence[Reason]) -> dict[str, list[str]]:
     }
 
 
-async def _carry_out(client: Client, plan: RestorePlan, progress: _Progress) -> RestoredStack:
+async def _carry_out(client: Client, plan: RestorePlan, progress: _Progress) -> Replaced:
     try:
         return await restore_stack(client, plan, progress.note)
     except PyswarmError as error:  # the browser may have left

@@ -41,7 +41,7 @@ from pyswarm.rules import validate
 from pyswarm.rules.backups.reference import LATEST, BackupReference
 from pyswarm.rules.backups.series import is_copy
 from pyswarm.rules.tasks.states import live, lost
-from pyswarm.rules.volumes.backup_rules import OPTED_OUT, exclusion
+from pyswarm.rules.volumes.backup_rules import EXCLUSION_CAUSES, OPTED_OUT, exclusion
 from pyswarm.rules.volumes.changed_files import UNTIL_CHANGED_LABEL, holds_changed_file
 from pyswarm.rules.volumes.generations import generation_of, has_data
 from pyswarm.rules.volumes.group_settings import with_own_spec
@@ -322,13 +322,12 @@ def _refuse_split(view: View, volume: Volume, restored: Sequence[Volume], hostna
 def _no_backup(volume: Volume) -> Conflict:
     if (excluded := exclusion(volume)) == "opted-out":
         return Conflict(f"volume {volume.spec.name} is not backed up: {OPTED_OUT}")
-    fix = {
-        None: "`pyswarm backup --to` covers all volumes on a schedule, and `pyswarm backup --volumes FILE` once",
-        "per-node": "each node has its own data",
-        "external": "its driver options name a type or device",
-        "kept": "it holds data that was replaced",
-    }[excluded]
-    return Conflict(f"volume {volume.spec.name} has no backups: {fix}")
+    advice = (
+        "`pyswarm backup --to` covers all volumes on a schedule, and `pyswarm backup --volumes FILE` once"
+    )
+    return Conflict(
+        f"volume {volume.spec.name} has no backups: {EXCLUSION_CAUSES[excluded] if excluded else advice}"
+    )
 
 
 def relabel_volume(tx: Transaction, volume: Volume, spec: VolumeSpec) -> Volume:

@@ -9,10 +9,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from manager.core.sealed import unpack
 from manager.core.staged import Staged
 from manager.core.state import View
-from manager.data.risks.version_risks import list_next_contents
+from manager.data.risks.version_risks import list_changed_servers, list_next_contents
 from manager.data.volumes.left_mounts import find_mount
 from pyswarm.identity.stack_names import stack_of
-from pyswarm.identity.workloads import ONE_OFF, workload_of
 from pyswarm.objects import Config, DefinitionFile, Reason, Secret, Service, StackRevision
 from pyswarm.rules.data.contents import place_of
 from pyswarm.rules.data.engines import MARIADB, MONGODB, MYSQL, POSTGRESQL
@@ -33,15 +32,8 @@ _ACCOUNTS: Mapping[str, Sequence[Sequence[str]]] = {
 
 
 def find_changed_passwords(staged: Staged) -> Iterator[Reason]:
-    for before, after in staged.changed(Service):
-        if after is None or after.pending_delete or (before and before.spec.task == after.spec.task):
-            continue
-        # New data comes with its own password.
-        if (
-            workload_of(after.spec) is ONE_OFF
-            or runs_no_server(after.spec.task)
-            or staged.is_being_replaced(after)
-        ):
+    for before, after in list_changed_servers(staged):
+        if runs_no_server(after.spec.task):
             continue
         if not staged.tx.operates(stack_of(after)):  # a viewer's plan would confirm a guess
             continue

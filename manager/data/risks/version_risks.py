@@ -22,17 +22,22 @@ from pyswarm.specs import Mount
 from pyswarm.status.risks import RiskCode, new_risk
 
 
-def find_unreadable_databases(staged: Staged) -> Iterator[Reason]:
-    """Find the services whose new server cannot open their database's files."""
-    view = staged.view
+def list_changed_servers(staged: Staged) -> Iterator[tuple[Service | None, Service]]:
+    """Yield the services whose next task differs from their last, as they are before and after the change.
+
+    One that gets new data is left out, because that data comes with its own version and password."""
     for before, after in staged.changed(Service):
         if after is None or after.pending_delete or workload_of(after.spec) is ONE_OFF:
             continue
-        if (before and before.spec.task == after.spec.task) or server_of(after.spec.task) is None:
-            continue
-        if staged.awaits_build(after.spec):
-            continue
-        if staged.is_being_replaced(after):
+        if not (before and before.spec.task == after.spec.task) and not staged.is_being_replaced(after):
+            yield before, after
+
+
+def find_unreadable_databases(staged: Staged) -> Iterator[Reason]:
+    """Find the services whose new server cannot open their database's files."""
+    view = staged.view
+    for before, after in list_changed_servers(staged):
+        if server_of(after.spec.task) is None or staged.awaits_build(after.spec):
             continue
         problem = find_unreadable(after.spec, list_next_contents(view, before, after))
         if problem is None or (
@@ -88,11 +93,7 @@ def _follow(view: View, content: MountContent, mount: Mount) -> MountContent | N
 def find_changed_c_libraries(staged: Staged) -> Iterator[Reason]:
     """Find the changes that run PostgreSQL on files whose indexes another C library has sorted."""
     view = staged.view
-    for before, after in staged.changed(Service):
-        if after is None or after.pending_delete or workload_of(after.spec) is ONE_OFF:
-            continue
-        if (before and before.spec.task == after.spec.task) or staged.is_being_replaced(after):
-            continue
+    for before, after in list_changed_servers(staged):
         if staged.awaits_build(after.spec) or not find_c_library(after.spec.task):
             continue
         earlier = before.spec.task if before else None

@@ -35,6 +35,7 @@ from pyswarm.operations.volumes.replacing import (
     Replaced,
     ReplacementPlan,
     Scratch,
+    accept_risks,
     list_risks,
     replace_data,
     wait_for_replacements,
@@ -43,7 +44,6 @@ from pyswarm.rules.data.mounts import is_written
 from pyswarm.rules.databases.dumps.framing import DumpHeader
 from pyswarm.rules.databases.dumps.recognition import Dump
 from pyswarm.specs import Mount, ServiceSpec
-from pyswarm.status.risks import require_accepted
 lazy from pyswarm.client import Client
 
 
@@ -90,11 +90,7 @@ async def refresh_stack(client: Client, refresh: Refresh, on_event: OnEvent = ig
 
     Raises Unconfirmed for a risk that the client does not accept. See `replace_data` for what a failure leaves."""
     replacement = await _describe_replacement(client, refresh)
-    risks = await list_risks(client, replacement)  # a refusal must not wait for the copy
-    if client.consent:
-        client.consent.announce(risks)
-    else:
-        require_accepted(risks, ())
+    accept_risks(client, await list_risks(client, replacement))
     return await replace_data(client, replacement, _Copying(client, refresh, on_event).run, on_event)
 
 

@@ -16,7 +16,7 @@ from pyswarm.operations.volumes.starting import await_commands
 from pyswarm.plumbing.clock import Clock
 from pyswarm.plumbing.concurrency import run_concurrently, until_first
 from pyswarm.plumbing.grouping import group_by
-from pyswarm.remote.wait import NotConverged, Wait, converged, reason_of
+from pyswarm.remote.wait import NotConverged, Unseen, Wait, converged, reason_of
 from pyswarm.rules.databases.database_versions import explain_failure
 from pyswarm.rules.services.convergence.progress import Progress
 from pyswarm.rules.tasks.states import PAUSED_UPDATE, is_job, live
@@ -118,7 +118,7 @@ class _Blocked(Exception):
         self.services = services
 
 
-class _Starts:
+class _Starts(Unseen):
     """Reports the services that are still starting, and each replica's first failure.
 
     Raises _Blocked once none has been able to start for a while."""
@@ -144,9 +144,6 @@ class _Starts:
         if remaining and event != self._reported:
             self._reported = event
             self._on_event(event)
-
-    def finish(self, found: Sequence[Progress]) -> None:
-        pass
 
 
 def _is_blocked(service: Progress) -> bool:

@@ -1,9 +1,7 @@
 """Returns a stack's code and data to an earlier time: `plan_restore` says how, and `restore_stack` does that."""
 
-import asyncio
-from collections.abc import Coroutine, Sequence
+from collections.abc import Sequence
 from contextlib import aclosing
-from dataclasses import dataclass
 from functools import partial
 
 from pyswarm.api import DownloadRequest, PlanRestoreRequest, RestoredVolume, RestorePlan, RollbackStackRequest
@@ -13,35 +11,24 @@ from pyswarm.identity.stack_names import stack_filter
 from pyswarm.objects import Reason, Volume
 from pyswarm.operations.backups.replay import replay_log
 from pyswarm.operations.events import ignore
-from pyswarm.operations.volumes.copies import ReplacedData, arrived, copies_of
+from pyswarm.operations.volumes.copies import arrived, copies_of
 from pyswarm.operations.volumes.events import Notice, OnEvent, Step, StepBegun
 from pyswarm.operations.volumes.replacing import (
+    Replaced,
     ReplacementPlan,
     Scratch,
+    accept_risks,
     list_risks,
     replace_data,
     wait_for_replacements,
 )
 from pyswarm.operations.volumes.starting import start_on_new_data
-from pyswarm.plumbing.concurrency import run_concurrently
+from pyswarm.plumbing.concurrency import run_all
 from pyswarm.remote import node_client
 from pyswarm.remote.resuming import outlast_outages
 from pyswarm.rules.data.mounts import database_sources
 from pyswarm.specs import ServiceSpec
-from pyswarm.status.risks import require_accepted
 lazy from pyswarm.client import Client
-
-
-@dataclass(frozen=True, slots=True)
-class RestoredStack:
-    replaced: Sequence[ReplacedData]
-    undo_command: str | None
-    """None if there was nothing to keep, as in a stack that had been removed."""
-
-    @property
-    def beyond_undo(self) -> list[ReplacedData]:
-        """Return the replaced data that `undo_command` does not bring back."""
-        return [data for data in self.replaced if not (self.undo_command and data.kept_in)]
 
 
 async def plan_restore(
@@ -59,25 +46,20 @@ async def find_restore_risks(client: Client, plan: RestorePlan) -> Sequence[Reas
     return await list_risks(client, await _describe_replacement(client, plan))
 
 
-async def restore_stack(client: Client, plan: RestorePlan, on_event: OnEvent = ignore) -> RestoredStack:
+async def restore_stack(client: Client, plan: RestorePlan, on_event: OnEvent = ignore) -> Replaced:
     """Prepare the plan's data while the stack runs, switch code and data together, and wait until the stack serves.
 
     Raises Unconfirmed for a risk that the client does not accept. See `replace_data` for what a failure leaves."""
-    risks = await find_restore_risks(client, plan)  # a refusal must not wait for the download
-    if client.consent:
-        client.consent.announce(risks)
-    else:
-        require_accepted(risks, ())
+    accept_risks(client, await find_restore_risks(client, plan))
     if not plan.volumes:
         await Filling(client, plan, on_event).download_images()
         await client.restore_code(plan.code)
         await start_on_new_data(
             client, plan.stack, await client.services([stack_filter(plan.stack)]), on_event
         )
-        return RestoredStack((), None)
+        return Replaced((), "")
     replacement = await _describe_replacement(client, plan)
-    replaced = await replace_data(client, replacement, Filling(client, plan, on_event).run, on_event)
-    return RestoredStack(replaced.places, replaced.way_back or None)
+    return await replace_data(client, replacement, Filling(client, plan, on_event).run, on_event)
 
 
 async def _describe_replacement(client: Client, plan: RestorePlan) -> ReplacementPlan:
@@ -110,10 +92,9 @@ class Filling:
         self._on_event(StepBegun(Step.PREPARING))
         plan = self._plan
         logs = (self._fetch_log(source, scratch) for source in plan.volumes if source.database)
-        await _run_all(
-            self.download_images(), *(self._fill(source, scratch) for source in plan.volumes), *logs
-        )
-        await _run_all(*(self._replay(s, s.database, scratch) for s in plan.volumes if s.database))
+        fills = (self._fill(source, scratch) for source in plan.volumes)
+        await run_all([self.download_images(), *fills, *logs])
+        await run_all(self._replay(s, s.database, scratch) for s in plan.volumes if s.database)
 
     async def download_images(self) -> None:
         if self._plan.images:
@@ -174,9 +155,3 @@ class Filling:
                 done, total = map(sum, zip(*self._downloads.values(), strict=True))
                 amount = f"{human.decimal_size(done)} of {human.decimal_size(total)}" if total else ""
                 self._on_event(StepBegun(Step.DOWNLOADING, amount=amount))
-
-
-async def _run_all(*works: Coroutine[None, None, None]) -> None:
-    """Run the works side by side. The first failure cancels the others."""
-    async with run_concurrently(*works) as running:
-        await asyncio.gather(*running)

@@ -93,7 +93,12 @@ async def restore_volume(
             on_event(events.Notice(risk.text))
 
     client = client.with_consent(client.consent or Consent(warn=report))
-    started = await start_restore(client, volume, backup, node, only=only)
+    # The leader judges the risks by the time and group of the backup that is expected.
+    expected = await _find_expected(client, volume, backup, node)
+    backup_time, backup_group = (expected["time"], expected.get("group", ())) if expected else (0.0, ())
+    started = await client.restore(
+        volume, backup, node, only=only, backup_time=backup_time, backup_group=backup_group
+    )
     volumes = await client.volumes()
     group = [v for v in volumes if v.id != started.id and v.move is not None and v.move.group == started.id]
     for other in group:
@@ -119,17 +124,6 @@ async def restore_volume(
     restored = await client.get(Volume, started.id)
     became_copy = is_copy(restored.backups.series) and restored.backups.series != started.backups.series
     return RestoredVolume(restored, chosen.backup if chosen else None, group, replaced, became_copy)
-
-
-async def start_restore(
-    client: Client, volume: Volume, backup: str, node: str, *, only: bool = False
-) -> Volume:
-    """Ask the leader to restore a backup. It judges the risks by the time and group of the one that is expected."""
-    expected = await _find_expected(client, volume, backup, node)
-    backup_time, backup_group = (expected["time"], expected.get("group", ())) if expected else (0.0, ())
-    return await client.restore(
-        volume, backup, node, only=only, backup_time=backup_time, backup_group=backup_group
-    )
 
 
 def older_backup_remedy(volume: Volume, node: str, *, only: bool, source: str = "") -> str:

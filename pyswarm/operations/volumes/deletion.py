@@ -6,6 +6,7 @@ module adds what needs both: the volumes that only a node knows, and those that 
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass
+from itertools import filterfalse
 
 from pyswarm.api.node_commands import ListVolumes, RemoveVolume
 from pyswarm.docker.labels import ANONYMOUS
@@ -63,13 +64,6 @@ async def remove_anonymous(client: Client, names: Iterable[str], node: str) -> N
         if not in_use(name):
             with suppress(PyswarmError):
                 await node_client.ask(client, RemoveVolume(name=name), node=node)
-
-
-async def mounted(client: Client) -> set[str]:
-    """Return the names of the volumes that are mounted in the spec of any service or container, even one that has never
-    run."""
-    mounts = (each for service in await client.services() for each in service.spec.task.container.mounts)
-    return {each.source for each in mounts if each.type == "volume" and each.source}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -145,9 +139,9 @@ async def carry_out(
             await client.remove("volume", volume.id)
             deleted.append(volume.spec.name)
     recorded = {each.spec.name for each in (*plan.records, *await client.volumes())}
-    needed = recorded | await mounted(client)
+    in_use = mounted_names(await client.services())
     for each in plan.nodes:
-        for name in sorted(each.delete - needed):
+        for name in filterfalse(in_use, sorted(each.delete - recorded)):
             with suppress(Conflict, NotFound):  # in use, or gone
                 await node_client.ask(client, RemoveVolume(name=name), node=each.node.id)
                 deleted.append(name)

@@ -31,6 +31,7 @@ from pyswarm.rules.tasks.states import lost
 from pyswarm.rules.volumes.generations import generation_of
 from pyswarm.rules.volumes.volume_state import describe_stuck_swap, is_committed
 from pyswarm.specs import ServiceSpec
+from pyswarm.status.risks import require_accepted
 lazy from pyswarm.client import Client
 
 RENEW_PERIOD = LEASE / 6
@@ -91,6 +92,11 @@ class Replaced:
     way_back: str
     """The command that returns to it, or "" if there is none."""
 
+    @property
+    def beyond_undo(self) -> list[ReplacedData]:
+        """Return the replaced data that `way_back` does not bring back."""
+        return [data for data in self.places if not (self.way_back and data.kept_in)]
+
 
 @dataclass(frozen=True, slots=True)
 class Scratch:
@@ -140,6 +146,14 @@ async def replace_data(
 async def list_risks(client: Client, wanted: ReplacementPlan) -> Sequence[Reason]:
     """Return the risks of a replacement without beginning it."""
     return await client.check_risks(await _Replacement(client, wanted, ignore).list_writes())
+
+
+def accept_risks(client: Client, risks: Sequence[Reason]) -> None:
+    """Have the client's user accept the risks now, so that a refusal does not wait for the data. Raises Unconfirmed."""
+    if client.consent:
+        client.consent.announce(risks)
+    else:
+        require_accepted(risks, ())
 
 
 class _Replacement:

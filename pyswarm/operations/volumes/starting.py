@@ -12,9 +12,8 @@ from pyswarm.operations.volumes.events import OnEvent, Step, StepBegun
 from pyswarm.plumbing.clock import SystemClock
 from pyswarm.plumbing.concurrency import run_concurrently, until_first
 from pyswarm.remote.resuming import outlast_outages
-from pyswarm.remote.wait import NotConverged, Wait, converged
+from pyswarm.remote.wait import NotConverged, Unseen, Wait, converged
 from pyswarm.rules.data.mounts import database_sources
-from pyswarm.rules.services.convergence.progress import Progress
 from pyswarm.rules.tasks.states import is_job
 lazy from pyswarm.client import Client
 
@@ -22,18 +21,10 @@ BEGIN_TIMEOUT = 150.0
 """Seconds for which a due command may not begin although the databases serve. A 0.10.0 leader never begins it."""
 
 
-class _Unseen:
-    def show(self, found: Sequence[Progress], waiting: float) -> None:
-        pass
-
-    def finish(self, found: Sequence[Progress]) -> None:
-        pass
-
-
 async def wait_until_serving(client: Client, services: Iterable[Service]) -> None:
     """Wait for those of the services that are meant to keep running. Raises NotConverged."""
     if ids := [service.id for service in services if not (is_job(service) or service.pending_delete)]:
-        await converged(client, Wait(services=ids), SystemClock(), _Unseen())
+        await converged(client, Wait(services=ids), SystemClock(), Unseen())
 
 
 async def start_on_new_data(
@@ -75,7 +66,7 @@ async def _await_failure(client: Client, due: Mapping[str, str], on_begun: Calla
         on_begun(name)
         try:
             job = await client.get(Service, due[name])
-            await converged(client, Wait(services=[job.id]), SystemClock(), _Unseen())
+            await converged(client, Wait(services=[job.id]), SystemClock(), Unseen())
         except (NotConverged, NotFound) as error:
             return f"the pre_deploy command of {name} failed, and the next deploy runs it again: {error}"
     await asyncio.sleep(BEGIN_TIMEOUT)

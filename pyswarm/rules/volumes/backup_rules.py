@@ -22,6 +22,11 @@ from pyswarm.specs import BackupSpec, ClusterSpec, ServiceSpec
 
 Exclusion = Literal["opted-out", "per-node", "external", "kept"]
 """Why the cluster's backups leave a volume out. An `external` volume has the driver option `type` or `device`."""
+EXCLUSION_CAUSES: Mapping[Exclusion, str] = {
+    "per-node": "each node has its own data",
+    "external": "its driver options name a type or device",
+    "kept": "it holds the replaced data of another volume",
+}
 KEEP_ALL: Mapping[str, str] = {"last": "all"}
 """The `keep` of a request that turns pruning off. It is stored as an empty `keep`."""
 OPTED_OUT = "it has opted out with `backup: false`; remove that to make backups or to use earlier ones"

@@ -23,7 +23,6 @@ from node_admin.backups.images import RestoredImages
 from node_admin.backups.survivors import Declared, Survey
 from pyswarm.client import Client
 from pyswarm.diagnosis import explanations
-from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict, Invalid, PermissionDenied, PyswarmError
 from pyswarm.host import nodeconfig
 from pyswarm.host.nodeconfig import NodeConfig
@@ -68,9 +67,6 @@ def _node(name, addr="", **fields):
 def _volume(name, home, **copies):
     replicas = tuple(VolumeCopy(node_id=node, at=at) for node, at in copies.items())
     return Volume(id=name, spec=VolumeSpec(name=name), node_id=home, copies=replicas)
-
-
-_KEPT = Volume(id="old", spec=VolumeSpec(name="old", labels={KEPT_OF: "rows"}), node_id="m1")
 
 
 @pytest.fixture
@@ -220,8 +216,6 @@ def test_only_a_lost_volume_that_a_service_needs_is_said_to_delay_it():
         ("tick 1s", {}, {}, None),
         ("volume cache per_node=true", {}, {}, None),
         ("tick 1s", {"lost": {"rows": "it has no backup"}}, {}, "incomplete"),
-        ("tick 1s", {"needed": {"old": _KEPT}, "lost": {"old": "it has no backup"}}, {}, None),
-        ("tick 1s", {"needed": {"old": _KEPT}, "lost": {"old": "-", "rows": "-"}}, {}, "incomplete"),
         ("tick 1s", {"held": {"m1": [_volume("rows", "m1")]}}, {}, "yet to reconnect"),
         (
             'create mail image=b:1 mode=job cron="0 3 * * *" restart.condition=none',
