@@ -449,9 +449,8 @@ async def verify(client: Client, ref: str, snapshot: str, node: str) -> None:
     the volume when the backup was made. The volume and its services are not affected.
     """
     name = (await client.get(Volume, ref)).spec.name
-    wanted = (
-        str(BackupReference(at=END_OF_TIME)) if snapshot == LATEST else snapshot
-    )  # its own, even if provisional
+    # With a time, the latest backup is the volume's own, even if that is provisional.
+    wanted = str(BackupReference(at=END_OF_TIME)) if snapshot == LATEST else snapshot
     done = await node_client.ask(client, VerifyBackup(name=name, snapshot=wanted), node=node)
     backup, size = done["backup"], human.decimal_size(done["size"])
     result = (

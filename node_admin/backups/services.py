@@ -94,9 +94,8 @@ def problems(
     remaining = [local, *survivors]
     services = sorted(cluster.known.services.values(), key=lambda service: service.spec.name)
     stopped = {service.id for service, _ in unconverged(cluster)}
-    stopped |= {
-        service.id for service in services if service.spec.cron is not None
-    }  # its next run would fail
+    # A scheduled job counts too, because its next run would fail.
+    stopped |= {service.id for service in services if service.spec.cron is not None}
     for image, cause in sorted(missing.items()):
         if users := [s.spec.name for s in services if s.id in stopped and image in images_of(s.spec)]:
             yield (

@@ -130,9 +130,8 @@ class VolumeMoves:
 
         Borrowing the node's reserve instead would freeze all its containers for the whole copy."""
         in_memory = VolumeSender(self.data(name), self._memory / name, blocks=True)
-        if (
-            since
-        ):  # records in another place cost a full copy, so they stay where they are while that is possible
+        # Records in another place cost a full copy, so they stay where they are while that is possible.
+        if since:
             needs_memory = in_memory.has_pass(since) or full_disk.is_full(self._root)
         else:
             needs_memory = disk.is_nearly_full(self._root)

@@ -155,9 +155,8 @@ class VolumeStore:
                 self._add(volume)
                 return self.get(volume.name)
             if change and ANONYMOUS in known.labels and OWNER_SERVICE_LABEL in volume.labels:
-                known = replace(
-                    known, labels=volume.labels
-                )  # a stack has inherited it from a Compose project
+                # A stack has inherited it from a Compose project.
+                known = replace(known, labels=volume.labels)
                 self._write(known)
             return self._changed(known, volume.options) if change else known
 

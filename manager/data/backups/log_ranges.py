@@ -44,9 +44,8 @@ async def _upload_now(controller: Controller, broker: LogBroker, unseal: Unseal,
         server = log_states.find_server(view, volume) if is_current_log(volume, view.settings) else None
         return server and log_states.ship_request(view, volume, server, unseal, new_history="")
 
-    with suppress(
-        PyswarmError, TimeoutError
-    ):  # the range then ends earlier, and the worker reports the cause
+    # After a failure the range ends earlier, and the worker reports the cause.
+    with suppress(PyswarmError, TimeoutError):
         async with asyncio.timeout(UPLOAD_WAIT):
             if request := await controller.read(describe):
                 return log_states.with_progress(volume.log, await ask_node(broker, volume.node_id, request))

@@ -95,9 +95,8 @@ def due(view: View, now: float) -> ReplicationPlan:
         if _is_busy(view, group):
             continue
         if any(view.is_expected_back(copy.node_id) for volume in group for copy in volume.copies):
-            result.check_at(
-                now + STARTUP_POLL
-            )  # a reboot is no reason to build the replica anew on another node
+            # A reboot is no reason to build the replica anew on another node.
+            result.check_at(now + STARTUP_POLL)
             continue
         nodes = _replica_nodes(view, group)
         for volume in group:

@@ -97,9 +97,8 @@ def record_reported(tx: Transaction, kept: KeptVolume, node_id: str) -> None:
     if node is None or has_removed_data(node, name) or tx.view.by_name(Volume, name):
         return
     cause, original = cause_in(labels), tx.view.by_name(Volume, labels[KEPT_OF])
-    if (
-        cause == "replaced" and original
-    ):  # the leader may be about to record it, which must give the same result
+    # The leader may be about to record it, which must give the same result.
+    if cause == "replaced" and original:
         record_kept(tx, original, name, node_id)
         return
     spec, expires_at = VolumeSpec(name=name, labels=labels), tx.now + lifetime(cause)

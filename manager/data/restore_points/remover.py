@@ -62,10 +62,8 @@ class VolumeRemover:
             for removal in node.removed_volumes if node else ():
                 try:
                     done.append((removal, await self._ask(node_id, removal)))
-                except (
-                    PyswarmError,
-                    TimeoutError,
-                ) as error:  # a returning node first has to stop its old tasks
+                except (PyswarmError, TimeoutError) as error:
+                    # A returning node first has to stop its old tasks.
                     log.debug("node %s still has the removed volume %s: %s", node_id, removal.name, error)
             if done:
                 with suppress(PyswarmError):  # they stay due, and are safe to repeat

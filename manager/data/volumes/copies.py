@@ -155,7 +155,6 @@ def clone_command(view: View, target: Volume, source_name: str, scratch: str) ->
     subpath = mounted_part(view, name)
     source_subpath = posixpath.commonpath([use.subpath for use in (source.uses if source else ())] or ["/"])
     if subpath == source_subpath and any(mount.project_path for mount in _mounts(view, name)):
-        subpath = source_subpath = (
-            "/"  # without their record, shipped files would count as a container's changes
-        )
+        # Without their record, shipped files would count as a container's changes.
+        subpath = source_subpath = "/"
     return CloneVolume(name=scratch, subpath=subpath, source=source_name, source_subpath=source_subpath)

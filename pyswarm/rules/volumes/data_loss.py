@@ -46,9 +46,8 @@ def mounted_names(services: Iterable[Service]) -> Callable[[str], bool]:
                 continue
             if "{{" not in mount.source:
                 names.add(mount.source)
-            elif (
-                ".Task.ID" not in mount.source and ".Task.Name" not in mount.source
-            ):  # a per-task volume is never mounted again
+            elif ".Task.ID" not in mount.source and ".Task.Name" not in mount.source:
+                # Only these can be mounted again, unlike a per-task volume.
                 patterns.append(re.compile(".+".join(map(re.escape, _ACTION.split(mount.source)))))
     return lambda name: name in names or any(pattern.fullmatch(name) for pattern in patterns)
 

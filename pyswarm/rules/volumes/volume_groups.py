@@ -125,9 +125,8 @@ def _failover_groups(
     """Yield each of a stack's volumes that has `failover`, with the group that the stack's specs give it."""
 
     def services_with(name: str) -> Sequence[ServiceSpec]:
-        return [
-            replace(each, volumes_per_slot=False) for each in users.get(name, ())
-        ]  # all slots have the same settings
+        # All slots have the same settings.
+        return [replace(each, volumes_per_slot=False) for each in users.get(name, ())]
 
     with_home: dict[str, Volume] = {}
     for spec in volumes:
