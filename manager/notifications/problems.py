@@ -30,7 +30,7 @@ from pyswarm.objects import (
 from pyswarm.plumbing.grouping import group_by
 from pyswarm.rules.networks.peer_paths import PathMap
 from pyswarm.rules.tasks.up_to_date import Known
-from pyswarm.rules.volumes.kept_data import without_kept
+from pyswarm.rules.volumes.kept_data import is_kept
 from pyswarm.rules.volumes.volume_state import with_settings
 
 
@@ -73,13 +73,16 @@ def _take_snapshot(
     view: View, reports: Mapping[str, ProxyReport], now: float, paths: Sequence[PathReport]
 ) -> Snapshot:
     """Return a snapshot without tasks. The view's indexes find those of one service or node faster."""
+    # Restore points raise no alarms, but the times of those that a failover offers show which belong to one notice.
+    offered = {volume.other_data.kept_in for volume in view.volumes() if volume.other_data}
+    volumes = (volume for volume in view.volumes() if not is_kept(volume) or volume.spec.name in offered)
     return Snapshot(
         known=Known(
             {node.id: node for node in view.nodes()}, {service.id: service for service in view.services()}
         ),
         tasks=(),
         now=now,
-        volumes=[with_settings(volume, view.cluster) for volume in without_kept(view.volumes())],
+        volumes=[with_settings(volume, view.cluster) for volume in volumes],
         domains=certificate_status.domains(view, reports, now, lambda service: True),
         paths=PathMap.of_nodes((node for node in view.nodes() if not node.is_expected_back), paths),
         dns=DnsResponse(addresses=tuple(view.all(DnsAddress)), names=tuple(view.all(DnsName)), now=now),

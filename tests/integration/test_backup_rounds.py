@@ -84,9 +84,9 @@ def site(tmp_path, starts):
 def test_restic_starts_once_for_each_volume_and_a_few_times_for_the_round(site, starts) -> None:
     assert starts() == {"unlock": 1, "check": 1, "snapshots": 2, "backup": 3}
     assert site.run_scheduled_round() == [None] * 3
-    assert starts() == {"unlock": 1, "check": 1, "snapshots": 2, "backup": 3, "forget": 1}
+    assert starts() == {"unlock": 1, "check": 1, "snapshots": 1, "backup": 3, "forget": 1}
     assert site.swarm("backup", "--now").stdout.startswith("Backed up a.\nBacked up b.\nBacked up c.\n")
-    assert starts() == {"unlock": 1, "check": 1, "snapshots": 2, "backup": 3}
+    assert starts() == {"unlock": 1, "check": 1, "snapshots": 1, "backup": 3}
     assert "volume.backups" not in dict(site.swarm.played.asked)
 
 

@@ -212,4 +212,4 @@ def test_bringing_back_one_kept_volume_names_the_rest_of_its_group() -> None:
 
     assert not bring_back("files")
     (risk,) = bring_back("data")
-    assert "`pyswarm why wal`" in risk.text
+    assert "`pyswarm volume backups wal`" in risk.text
