@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, replace
 from itertools import islice
 from unittest.mock import AsyncMock, patch
 
-from cli import interrupts
+from cli import main as command_line
 from cli.compose.run import Foreground
 from manager import query
 from manager.auth import permissions, rbac
@@ -297,7 +297,7 @@ DATA_MUTANTS = {
         bootstrap,
         "from_backup",
         lambda volume, _: volume,
-        "silent loss:",
+        UNLISTED,
         History(("named volume",), (Step(restore_older_state),)),
         {"pyswarm.rules.volumes.generations.may_serve": _always(True)},
     ),
@@ -338,7 +338,7 @@ DATA_MUTANTS = {
         History(("cluster backups", "generated value"), (Step(fill_staging),)),
     ),
     "a restore goes on after Ctrl-C in silence": Mutant(
-        interrupts,
+        command_line,
         "interrupt_note",
         _always(None),
         "interrupt:",
