@@ -19,6 +19,7 @@ from node_agent.logs import cuts
 from node_agent.logs.log_format import end_at, last_time, time_at, time_range
 from pyswarm.docker.units import parse_size
 from pyswarm.errors import Invalid
+from pyswarm.host.descriptors import closing_fd
 from pyswarm.specs import Driver
 
 DEFAULT_MAX_SIZE = 20 << 20
@@ -156,13 +157,8 @@ def _shift(path: Path, newest: Path, limit: Limits) -> None:
 def _reopen(control: Path) -> bool:
     """Tell conmon to reopen its log. Returns False if it is not listening."""
     try:
-        descriptor = os.open(control, os.O_WRONLY | os.O_NONBLOCK | os.O_CLOEXEC)
+        with closing_fd(os.open(control, os.O_WRONLY | os.O_NONBLOCK | os.O_CLOEXEC)) as descriptor:
+            os.write(descriptor, b"2 0 0\n")
     except OSError:
         return False
-    try:
-        os.write(descriptor, b"2 0 0\n")
-    except OSError:
-        return False
-    finally:
-        os.close(descriptor)
     return True

@@ -10,6 +10,7 @@ import os
 import threading
 from collections.abc import Callable, Generator, Mapping
 from pathlib import Path
+lazy from concurrent.futures import ThreadPoolExecutor
 
 from pyswarm.errors import Fatal
 from pyswarm.host.descriptors import closing_fd
@@ -38,22 +39,13 @@ def _run_in_new_thread[T](enter: Callable[[], None], work: Callable[[], T]) -> T
 
     A thread that changed its namespace is never returned to a pool: if switching back failed, its next job would
     silently run in the wrong namespace."""
-    results: list[T] = []
-    failures: list[BaseException] = []
 
-    def body() -> None:
-        try:
-            enter()
-            results.append(work())
-        except BaseException as exc:
-            failures.append(exc)
+    def body() -> T:
+        enter()
+        return work()
 
-    thread = threading.Thread(target=body, name="netns", daemon=True)
-    thread.start()
-    thread.join()
-    if failures:
-        raise failures[0]
-    return results[0]
+    with ThreadPoolExecutor(1, "netns") as thread:
+        return thread.submit(body).result()
 
 
 def create[T](path: Path, work: Callable[[], T]) -> T:

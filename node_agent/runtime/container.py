@@ -18,7 +18,15 @@ from node_agent.runtime.exec_gate import ExecGate
 from node_agent.runtime.execs import kill_session
 from node_agent.runtime.listeners import OpenPorts
 from node_agent.runtime.oci_spec.context import Json
-from node_agent.runtime.processes import alive, exits_within, open_process, read_pid, read_text, start_time
+from node_agent.runtime.processes import (
+    alive,
+    exits_within,
+    open_process,
+    open_verified,
+    read_pid,
+    read_text,
+    start_time,
+)
 from pyswarm.errors import NotFound, Unavailable
 from pyswarm.host import syscalls
 from pyswarm.plumbing.clock import Clock
@@ -273,18 +281,7 @@ def _open_monitor(pid: int, task_id: str) -> int | None:
     """Return a pidfd for `pid` if it is still this task's conmon."""
     if not pid:
         return None
-    try:
-        descriptor = syscalls.pidfd_open(pid)
-    except ProcessLookupError:
-        return None
-    try:
-        if task_id in read_text(Path(f"/proc/{pid}/cmdline")):
-            return descriptor
-    except OSError:
-        os.close(descriptor)
-        raise
-    os.close(descriptor)
-    return None
+    return open_verified(pid, lambda: task_id in read_text(Path(f"/proc/{pid}/cmdline")))
 
 
 def _forget_descriptor(descriptor: int | None) -> None:

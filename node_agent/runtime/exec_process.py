@@ -5,7 +5,7 @@ from typing import Any
 
 from node_agent.interfaces import ExecRequest
 from node_agent.runtime import users
-from node_agent.runtime.oci_spec.process import DEFAULT_COLS, DEFAULT_ROWS, capability_sets
+from node_agent.runtime.oci_spec.process import DEFAULT_COLS, DEFAULT_ROWS, capability_sets, merge_environment
 from pyswarm.errors import Invalid
 from pyswarm.rules.containers import capabilities
 
@@ -51,13 +51,6 @@ def _user(pid: int, text: str, groups: Sequence[str]) -> Json:
 
 def _environment(container_env: Sequence[str], request: ExecRequest) -> list[str]:
     """Return the container's environment, overridden by the request's."""
-    values = {entry.partition("=")[0]: entry for entry in container_env}
-    if request.tty:
-        values.setdefault("TERM", "TERM=xterm")
-    for entry in request.env:
-        name, separator, _ = entry.partition("=")
-        if separator:
-            values[name] = entry
-        else:
-            values.pop(name, None)
-    return list(values.values())
+    has_term = any(entry.startswith("TERM=") for entry in container_env)
+    defaults = ["TERM=xterm"] if request.tty and not has_term else []
+    return list(merge_environment(*container_env, *defaults, *request.env))

@@ -4,6 +4,7 @@ import asyncio
 import os
 import select
 import subprocess
+from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
@@ -39,17 +40,21 @@ def start_time(pid: int) -> int:
 
 def open_process(pid: int, started: int) -> int | None:
     """Return a pidfd of the process with this pid and start time, or None if it has exited."""
+    return open_verified(pid, lambda: started != 0 and start_time(pid) == started)
+
+
+def open_verified(pid: int, is_expected: Callable[[], bool]) -> int | None:
+    """Return a pidfd of a process, or None if it has exited or if its pid now belongs to another process."""
     try:
         descriptor = syscalls.pidfd_open(pid)
     except ProcessLookupError:
         return None
     try:
-        same = started != 0 and start_time(pid) == started
+        if is_expected():
+            return descriptor
     except OSError:
         os.close(descriptor)
         raise
-    if same:
-        return descriptor
     os.close(descriptor)
     return None
 

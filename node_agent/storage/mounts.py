@@ -17,6 +17,7 @@ lazy from concurrent.futures import ThreadPoolExecutor
 from pyswarm.errors import Fatal
 from pyswarm.host.descriptors import closing_fd
 from pyswarm.host.statfs import filesystem_type
+from pyswarm.host.syscalls import checked
 
 MS_RDONLY = 0x1
 MS_NOSUID = 0x2
@@ -73,18 +74,18 @@ def mount(source: str, target: Path | str, fstype: str = "", flags: int = 0, dat
         ctypes.c_ulong(flags),
         os.fsencode(data) if data else None,
     )
-    _checked(result, target)
+    checked(result, target)
 
 
 def unmount(target: Path | str) -> None:
     """Unmount lazily with umount2(2): the mount is detached now and released when its last user is gone."""
-    _checked(_libc.umount2(os.fsencode(target), MNT_DETACH | UMOUNT_NOFOLLOW), target)
+    checked(_libc.umount2(os.fsencode(target), MNT_DETACH | UMOUNT_NOFOLLOW), target)
 
 
 def exchange(one: Path, other: Path) -> None:
     """Atomically swap two paths on the same file system (renameat2(2))."""
     result = _libc.renameat2(_AT_FDCWD, os.fsencode(one), _AT_FDCWD, os.fsencode(other), _RENAME_EXCHANGE)
-    _checked(result, other)
+    checked(result, other)
 
 
 def rename_without_replacing(source: Path, target: Path) -> None:
@@ -92,13 +93,13 @@ def rename_without_replacing(source: Path, target: Path) -> None:
     result = _libc.renameat2(
         _AT_FDCWD, os.fsencode(source), _AT_FDCWD, os.fsencode(target), _RENAME_NOREPLACE
     )
-    _checked(result, target)
+    checked(result, target)
 
 
 def sync_filesystem(directory: Path) -> None:
     """Write the file system that holds `directory` to the disk (syncfs(2))."""
     with closing_fd(os.open(directory, os.O_RDONLY | os.O_DIRECTORY)) as descriptor:
-        _checked(_libc.syncfs(descriptor), directory)
+        checked(_libc.syncfs(descriptor), directory)
 
 
 def rebind(source: Path, pid: int, target: str, *, read_only: bool) -> None:
@@ -113,8 +114,8 @@ def _rebind(source: Path, pid: int, target: str, read_only: bool) -> None:
     tree = _call(_SYS_OPEN_TREE, _AT_FDCWD, os.fsencode(source), _OPEN_TREE_CLONE | os.O_CLOEXEC)
     with closing_fd(tree):
         with closing_fd(os.open(f"/proc/{pid}/ns/mnt", os.O_RDONLY | os.O_CLOEXEC)) as space:
-            _checked(_libc.unshare(_CLONE_FS))
-            _checked(_libc.setns(space, _CLONE_NEWNS))
+            checked(_libc.unshare(_CLONE_FS))
+            checked(_libc.setns(space, _CLONE_NEWNS))
         with suppress(OSError):
             unmount(target)
         _call(_SYS_MOVE_MOUNT, tree, b"", _AT_FDCWD, os.fsencode(target), _MOVE_EMPTY_PATH)
@@ -123,14 +124,7 @@ def _rebind(source: Path, pid: int, target: str, read_only: bool) -> None:
 
 
 def _call(number: int, *arguments: int | bytes) -> int:
-    return _checked(_libc.syscall(number, *arguments))
-
-
-def _checked(result: int, path: Path | str | None = None) -> int:
-    if result < 0:
-        code = ctypes.get_errno()
-        raise OSError(code, os.strerror(code), None if path is None else str(path))
-    return result
+    return checked(_libc.syscall(number, *arguments))
 
 
 def split_options(options: str) -> tuple[int, str]:
@@ -250,7 +244,7 @@ def with_short_paths(directories: Sequence[Path], use: Callable[[Sequence[Path]]
     def call() -> None:
         with ExitStack() as stack:
             descriptors = [stack.enter_context(closing_fd(os.open(path, os.O_PATH))) for path in directories]
-            _checked(_libc.unshare(_CLONE_FS))
+            checked(_libc.unshare(_CLONE_FS))
             os.chdir("/proc/self/fd")
             use([Path(str(descriptor)) for descriptor in descriptors])
 

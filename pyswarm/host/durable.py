@@ -8,6 +8,8 @@ from pathlib import Path
 from typing import BinaryIO
 lazy from concurrent.futures import ThreadPoolExecutor
 
+from pyswarm.host.descriptors import closing_fd
+
 _THREADS = 16
 """Concurrent syncs share a commit of the file system's journal."""
 _BATCH = 1024
@@ -74,11 +76,8 @@ def make_directory(path: Path, mode: int = 0o700) -> None:
 
 def sync(path: Path) -> None:
     """Write a regular file's content, or a directory's entries, to the disk."""
-    descriptor = os.open(path, os.O_RDONLY | os.O_NONBLOCK)
-    try:
+    with closing_fd(os.open(path, os.O_RDONLY | os.O_NONBLOCK)) as descriptor:
         os.fsync(descriptor)
-    finally:
-        os.close(descriptor)
 
 
 def sync_all(paths: Iterable[Path]) -> None:

@@ -16,6 +16,8 @@ from pathlib import Path
 from typing import cast
 lazy import tarfile
 
+from pyswarm.host.descriptors import closing_fd
+
 
 def open_file(path: Path | str) -> BufferedReader:
     """Open a regular file for reading."""
@@ -25,11 +27,8 @@ def open_file(path: Path | str) -> BufferedReader:
 @contextmanager
 def directory(path: Path | str) -> Generator[int]:
     """Yield a descriptor of a directory, for use as `dir_fd`."""
-    descriptor = _open(os.fspath(path), stat.S_IFDIR)
-    try:
+    with closing_fd(_open(os.fspath(path), stat.S_IFDIR)) as descriptor:
         yield descriptor
-    finally:
-        os.close(descriptor)
 
 
 @contextmanager
@@ -59,15 +58,12 @@ def add_to_archive(tar: tarfile.TarFile, path: Path, name: str, *, recursive: bo
 
 def _open(path: str, kind: int) -> int:
     try:
-        found = _find(path)
-        try:
+        with closing_fd(_find(path)) as found:
             if stat.S_IFMT(os.fstat(found).st_mode) != kind:
                 raise OSError(errno.ELOOP, "")
             return (
                 os.open(f"/proc/self/fd/{found}", os.O_RDONLY) if sys.platform == "linux" else os.dup(found)
             )
-        finally:
-            os.close(found)
     except OSError as error:
         replaced = error.errno in (errno.ELOOP, errno.ENOTDIR)
         raise OSError(
@@ -81,9 +77,6 @@ def _find(path: str) -> int:
         return os.open(path, os.O_RDONLY | os.O_NONBLOCK | getattr(os, "O_NOFOLLOW_ANY", os.O_NOFOLLOW))
     descriptor = os.open("/", os.O_PATH)
     for name in filter(None, path.split("/")):
-        parent = descriptor
-        try:
+        with closing_fd(descriptor) as parent:
             descriptor = os.open(name, os.O_PATH | os.O_NOFOLLOW, dir_fd=parent)
-        finally:
-            os.close(parent)
     return descriptor

@@ -4,6 +4,8 @@ import ctypes
 import os
 from pathlib import Path
 
+from pyswarm.host.syscalls import checked
+
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
@@ -14,7 +16,5 @@ class _StatFs(ctypes.Structure):
 def filesystem_type(path: Path) -> int:
     """Return the magic number of the file system that holds `path`. Raises OSError."""
     buffer = _StatFs()
-    if _libc.statfs(os.fsencode(path), ctypes.byref(buffer)) < 0:
-        code = ctypes.get_errno()
-        raise OSError(code, os.strerror(code), str(path))
+    checked(_libc.statfs(os.fsencode(path), ctypes.byref(buffer)), path)
     return int(buffer.f_type) & 0xFFFFFFFF

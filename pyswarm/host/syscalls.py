@@ -5,10 +5,8 @@ Each behaves like the standard library's function of its name, and raises OSErro
 
 import functools
 import os
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    import ctypes
+from pathlib import Path
+lazy import ctypes  # clients import this module, but do not call it
 
 # These numbers are the same on amd64 and arm64.
 _SYS_PIDFD_SEND_SIGNAL = 424
@@ -16,29 +14,26 @@ _SYS_PIDFD_OPEN = 434
 _MFD_CLOEXEC = 1
 
 
-def pidfd_open(pid: int, flags: int = 0) -> int:
-    return _check(_libc().syscall(_SYS_PIDFD_OPEN, pid, flags))
+def pidfd_open(pid: int) -> int:
+    return checked(_libc().syscall(_SYS_PIDFD_OPEN, pid, 0))
 
 
 def pidfd_send_signal(pidfd: int, number: int) -> None:
-    _check(_libc().syscall(_SYS_PIDFD_SEND_SIGNAL, pidfd, number, None, 0))
+    checked(_libc().syscall(_SYS_PIDFD_SEND_SIGNAL, pidfd, number, None, 0))
 
 
 def memfd_create(name: str) -> int:
-    return _check(_libc().memfd_create(name.encode(), _MFD_CLOEXEC))
+    return checked(_libc().memfd_create(name.encode(), _MFD_CLOEXEC))
 
 
 @functools.cache
 def _libc() -> ctypes.CDLL:
-    import ctypes  # clients import this module, but do not call it
-
     return ctypes.CDLL(None, use_errno=True)
 
 
-def _check(result: int) -> int:
-    import ctypes
-
+def checked(result: int, path: Path | str | None = None) -> int:
+    """Return the result of a call into the C library. Raises OSError, which names `path`, if the call has failed."""
     if result < 0:
         code = ctypes.get_errno()
-        raise OSError(code, os.strerror(code))
+        raise OSError(code, os.strerror(code), None if path is None else str(path))
     return result

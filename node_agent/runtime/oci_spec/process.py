@@ -76,16 +76,20 @@ def _arguments(context: Context) -> tuple[str, ...]:
 
 
 def environment(launch: Launch) -> tuple[str, ...]:
-    """Return the `NAME=value` entries from Docker's defaults, the image, `launch.env` and the spec. Later ones win, and
-    a bare `NAME` in the spec removes the variable."""
+    """Return the `NAME=value` entries from Docker's defaults, the image, `launch.env` and the spec."""
     spec = launch.task.spec.container
-    values: dict[str, str] = {}
     defaults = [DEFAULT_PATH]
     if launch.hostname:
         defaults.append(f"HOSTNAME={launch.hostname}")
     if spec.tty:
         defaults.append("TERM=xterm")
-    for entry in (*defaults, *launch.image.env, *launch.env, *spec.env):
+    return merge_environment(*defaults, *launch.image.env, *launch.env, *spec.env)
+
+
+def merge_environment(*entries: str) -> tuple[str, ...]:
+    """Return one `NAME=value` entry for each variable. Later ones win, and a bare `NAME` removes the variable."""
+    values: dict[str, str] = {}
+    for entry in entries:
         name, separator, _ = entry.partition("=")
         if separator:
             values[name] = entry
