@@ -759,6 +759,10 @@ class Client:
         """Return the stacks' connections to git repositories."""
         return (await self._stub.unary(methods.GIT_SOURCES, api.Empty())).sources
 
+    async def git_source(self, stack: str) -> GitSource | None:
+        """Return the repository that a stack is connected to, if any."""
+        return next((source for source in await self.git_sources() if source.id == stack), None)
+
     async def connect_git(self, request: api.ConnectGitRequest) -> None:
         """Have the managers deploy a stack from a repository. Raises Invalid if they cannot read it."""
         request = replace(request, accepted_risks=(*request.accepted_risks, *self._acceptances))

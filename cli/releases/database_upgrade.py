@@ -23,7 +23,7 @@ from pyswarm.docker.labels import DIRECTORY_LABEL
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.identity.stack_names import member_key, member_name, stack_of
 from pyswarm.identity.workloads import is_project_service
-from pyswarm.objects import GitSource, Service
+from pyswarm.objects import Service
 from pyswarm.operations.databases.upgrade.containers import list_changed_settings, with_settings_of
 from pyswarm.operations.databases.upgrade.planning import NothingToConvert, plan_upgrade
 from pyswarm.operations.databases.upgrade.running import (
@@ -67,7 +67,7 @@ def upgrade(name: str, image: str | None, revert: bool, dry_run: bool, **options
     async def from_file(client: Client, stack: Stack) -> None:
         # Without -p, the files must show that they are that stack's.
         spec = await _read_service(client, replace(stack, derived_name=not given_project()), name)
-        if not options["files"] and await _find_repository(client, stack.name):
+        if not options["files"] and await client.git_source(stack.name):
             # A clone may have a developer's override file, which the stack has never got.
             spec = with_settings_of(spec, (await client.get(Service, spec.name)).spec)
         await _upgrade(client, spec.name, spec, dry_run)
@@ -83,10 +83,6 @@ async def _find_stack(client: Client, name: str) -> str:
     """Return the stack of the service with this full name, or "". It need not be named after its directory."""
     services = await client.services([("name", name)])
     return next((stack_of(service) for service in services if service.spec.name == name), "")
-
-
-async def _find_repository(client: Client, stack: str) -> GitSource | None:
-    return next((source for source in await client.git_sources() if source.id == stack), None)
 
 
 async def _read_service(client: Client, stack: Stack, name: str) -> ServiceSpec:
@@ -166,7 +162,7 @@ async def _upgrade(client: Client, name: str, wanted: ServiceSpec | str, dry_run
     stack = stack_of(new.spec)
     if stack and isinstance(wanted, str):
         warn(_describe_edit(plan.change.service.spec, new.spec))
-    if (repository := await _find_repository(client, stack)) and repository.failure:
+    if (repository := await client.git_source(stack)) and repository.failure:
         warn(f"The stack's last commit was not deployed: run `pyswarm stack git deploy {stack}`")
 
 

@@ -164,7 +164,7 @@ async def unset(
 async def _change(
     client: Client, stack: str, values: Mapping[str, str], removed: Sequence[str], *, deploy: bool
 ) -> None:
-    from_git = next((source for source in await client.git_sources() if source.id == stack), None)
+    from_git = await client.git_source(stack)
     owner = owner_of(stack)
     if deploy and owner != stack:
         raise Invalid(

@@ -78,7 +78,7 @@ def deploy_from_git(stack_name: str | None, options: Mapping[str, Any]) -> None:
     async def work(client: Client) -> None:
         request = await _connection(client, stack_name, options)
         name, settings = request.stack, request.settings
-        previous = await _source(client, name)
+        previous = await client.git_source(name)
         if will_ask():
             await client.expect_commit(request)
         notes = await client.stack_notes(name)
@@ -139,13 +139,13 @@ async def _connection(
     name = stack_name or options["project_name"]
     if name or stack_name is not None:
         check_name(name)
-        settings = with_kept_settings(settings, await _source(client, name))
+        settings = with_kept_settings(settings, await client.git_source(name))
     check_settings(settings)
     logins = credentials.registry_auths(show_warning) if options["with_registry_auth"] else {}
     inputs = replace(read_env_files(options["env_files"], settings.path), logins=logins)
     stack = await _stack_name(client, ConnectGitRequest(stack=name, settings=settings, inputs=inputs))
     if not name:
-        settings = with_kept_settings(settings, await _source(client, stack))
+        settings = with_kept_settings(settings, await client.git_source(stack))
     return ConnectGitRequest(stack=stack, settings=settings, inputs=inputs)
 
 
@@ -155,7 +155,7 @@ async def _stack_name(client: Client, request: ConnectGitRequest) -> str:
     if not name:
         unnamed = replace(request, stack=_derived_name(settings))
         name = (await client.plan_git(PlanGitRequest(connection=unnamed, name_only=True))).stack
-        await _refuse_other_project(client, name, settings, await _source(client, name))
+        await _refuse_other_project(client, name, settings, await client.git_source(name))
     show_target(settings.url, name)
     return name
 
@@ -174,10 +174,6 @@ async def _refuse_other_project(
             raise name_taken(name, "was not deployed from git")
     elif (previous.settings.url, previous.settings.path) != (settings.url, settings.path):
         raise name_taken(name, f"was deployed from {previous.settings.url} {previous.settings.path}".rstrip())
-
-
-async def _source(client: Client, name: str) -> GitSource | None:
-    return next((source for source in await client.git_sources() if source.id == name), None)
 
 
 async def _show_deploy(
@@ -208,7 +204,7 @@ async def _show_deploy(
         await Rollout(client, show, timeout).follow(revision)
         for note in select_new(await anonymous_volume_warnings(client, revision.changed), known_notes):
             warn_once(note.text)
-    for text in ((await _source(client, name)) or source).warnings:
+    for text in ((await client.git_source(name)) or source).warnings:
         warn_once(text)
     headline = f"Commit {source.commit[:7]} is live as revision {source.revision} of {name}"
     if quiet:
@@ -273,7 +269,7 @@ async def _wait_for_revision(client: Client, name: str, quiet: bool) -> GitSourc
     Returns the stack's `GitSource`."""
     shown = ""
     while True:
-        source = await RetryWindow(MAX_OUTAGE).retry(lambda: _source(client, name))
+        source = await RetryWindow(MAX_OUTAGE).retry(lambda: client.git_source(name))
         if source is None:
             raise NotFound(f"stack {name} was disconnected from its repository")
         if source.trouble or not source.requested:
@@ -368,7 +364,7 @@ async def resume(client: Client, name: str) -> None:
 @connected
 async def deploy(client: Client, name: str, **options: Any) -> None:
     """Deploy the latest commit now, even if it failed or was rolled back before."""
-    before = await _source(client, name)
+    before = await client.git_source(name)
     if before is not None and will_ask():
         await client.expect_commit(ConnectGitRequest(stack=name, settings=before.settings))
     notes = await client.stack_notes(name)

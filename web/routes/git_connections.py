@@ -60,9 +60,7 @@ async def disconnect(call: Call) -> web.StreamResponse:
 
 
 async def _source_of(call: Call) -> GitSource | None:
-    return next(
-        (source for source in await call.client.git_sources() if source.id == call.part("name")), None
-    )
+    return await call.client.git_source(call.part("name"))
 
 
 async def _save(call: Call, previous: GitSettings) -> None:

@@ -46,7 +46,7 @@ async def _save(call: Call, values: Mapping[str, str]) -> web.Response:
 
 
 async def _redeploy(client: Client, stack: str) -> Mapping[str, object]:
-    source = next((source for source in await client.git_sources() if source.id == stack), None)
+    source = await client.git_source(stack)
     if source is not None and not runs_other_files(await client.revisions(stack)):
         await redeploy_commit(client, source, asks=True)
         return {"from_git": True}
