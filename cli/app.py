@@ -394,6 +394,12 @@ reveal_option = click.option(
 inspect_format_option = click.option(
     "-f", "--format", default="", metavar="FORMAT", help="Output format: json, yaml or a Go template."
 )
+pretty_option = click.option(
+    "--pretty", "human_friendly", is_flag=True, help="Print the information in a human-friendly format."
+)
+all_containers_option = click.option(
+    "-a", "--all", "everything", is_flag=True, help="Show all containers (default shows just running)."
+)
 no_trunc_option = click.option("--no-trunc", is_flag=True, help="Do not truncate output.")
 
 

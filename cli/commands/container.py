@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 
 import click
 
-from cli.app import connected, format_option, works_locally
+from cli.app import all_containers_option, connected, format_option, works_locally
 from cli.completers import complete
 from cli.lazy import Entry, GoCommand, LazyGroup, unsupported_command
 from cli.output import inspection
@@ -161,9 +161,7 @@ async def processes(client: Client, task: Task, options: str = "") -> str:
 
 @click.command(cls=GoCommand)
 @name_argument("names", TASK, nargs=-1, metavar="[TASK|SERVICE...]", shell_complete=complete("task"))
-@click.option(
-    "-a", "--all", "everything", is_flag=True, help="Show all containers (default shows just running)."
-)
+@all_containers_option
 @format_option
 @click.option("--no-stream", is_flag=True, help="Disable streaming stats and only pull the first result.")
 @click.option("--no-trunc", is_flag=True, help="Do not truncate output.")

@@ -43,10 +43,6 @@ def _parse_size(_context: click.Context, _option: click.Parameter, text: str | N
     return size
 
 
-def _load(name: str, directory: Path | None) -> Lab:
-    return Lab.load(name, directory)
-
-
 @click.group(cls=LazyGroup)
 def lab() -> None:
     """Run a multi-node test cluster on this machine. Each lab machine is a network namespace with its own files."""
@@ -110,7 +106,7 @@ def up(
 @_lab_option
 def down(name: str, directory: Path | None) -> None:
     """Remove the lab with all its processes, namespaces, network interfaces and files."""
-    _load(name, directory).down()
+    Lab.load(name, directory).down()
 
 
 @lab.command(cls=GoCommand)
@@ -119,7 +115,7 @@ def down(name: str, directory: Path | None) -> None:
 @format_option
 def ls(name: str, directory: Path | None, quiet: bool, format: str) -> None:
     """List the lab's machines."""
-    click.echo(_table(_load(name, directory), format, quiet), nl=False)
+    click.echo(_table(Lab.load(name, directory), format, quiet), nl=False)
 
 
 def _table(found: Lab, format: str, quiet: bool) -> str:
@@ -151,7 +147,7 @@ def exec_command(name: str, directory: Path | None, machine: str, command: tuple
     """Run a command on a machine, for example `pyswarm lab exec w1 pyswarm leave`."""
     if command[0] == "--" and command[1:]:  # click removes it only before the first argument
         command = command[1:]
-    found = _load(name, directory).machine(machine)
+    found = Lab.load(name, directory).machine(machine)
     argv = found.argv(command)
     os.execvpe(argv[0], argv, found.environment | isolation_defaults(found))
 
@@ -161,7 +157,7 @@ def exec_command(name: str, directory: Path | None, machine: str, command: tuple
 @click.argument("machine", nargs=-1, required=True)
 def kill(name: str, directory: Path | None, machine: tuple[str, ...]) -> None:
     """Simulate a power cut: disconnect a machine and kill its processes. With `up --disk`, unsynced data is lost."""
-    found = _load(name, directory)
+    found = Lab.load(name, directory)
     for target in [found.machine(machine_name) for machine_name in machine]:
         target.kill()
         click.echo(target.name)
@@ -172,7 +168,7 @@ def kill(name: str, directory: Path | None, machine: tuple[str, ...]) -> None:
 @click.argument("machine", nargs=-1, required=True)
 def start(name: str, directory: Path | None, machine: tuple[str, ...]) -> None:
     """Boot machines that were killed. Only their disks are preserved."""
-    found = _load(name, directory)
+    found = Lab.load(name, directory)
     for target in [found.machine(machine_name) for machine_name in machine]:
         target.start()
         click.echo(target.name)
@@ -185,7 +181,7 @@ def start(name: str, directory: Path | None, machine: tuple[str, ...]) -> None:
 @click.argument("b")
 def partition(name: str, directory: Path | None, one_way: bool, a: str, b: str) -> None:
     """Cut the connection between two machines."""
-    found = _load(name, directory)
+    found = Lab.load(name, directory)
     found.partition(found.machine(a), found.machine(b), one_way=one_way)
 
 
@@ -193,7 +189,7 @@ def partition(name: str, directory: Path | None, one_way: bool, a: str, b: str) 
 @_lab_option
 def heal(name: str, directory: Path | None) -> None:
     """Remove all network partitions."""
-    _load(name, directory).heal()
+    Lab.load(name, directory).heal()
 
 
 @lab.command(cls=GoCommand)
@@ -210,7 +206,7 @@ def heal(name: str, directory: Path | None) -> None:
 @click.argument("machine")
 def logs(name: str, directory: Path | None, follow: bool, tail: int, machine: str) -> None:
     """Show the logs of a machine's daemons."""
-    found = _load(name, directory).machine(machine)
+    found = Lab.load(name, directory).machine(machine)
     files = sorted(str(path) for path in (found.state / "log").glob("*.log"))
     if not files:
         click.echo(f"machine {found.name} has written no logs", err=True)

@@ -14,6 +14,7 @@ from cli.app import (
     filter_option,
     format_option,
     inspect_format_option,
+    pretty_option,
     quiet_option,
     read_only,
     show_warning,
@@ -21,7 +22,7 @@ from cli.app import (
     warn,
 )
 from cli.commands import node_settings
-from cli.commands.service import show_tasks
+from cli.commands.service import show_tasks_of
 from cli.completers import complete
 from cli.consent import risk_options, skips_question
 from cli.lazy import Entry, LazyGroup
@@ -80,9 +81,7 @@ async def list_nodes(client: Client, filters: tuple[str, ...], format: str, quie
 @node.command()
 @click.argument("nodes", nargs=-1, required=True, metavar="self|NODE...", shell_complete=complete("node"))
 @inspect_format_option
-@click.option(
-    "--pretty", "human_friendly", is_flag=True, help="Print the information in a human-friendly format."
-)
+@pretty_option
 @read_only
 async def inspect(client: Client, nodes: tuple[str, ...], format: str, human_friendly: bool) -> None:
     """Display detailed information on one or more nodes."""
@@ -120,19 +119,9 @@ async def _paths_text(client: Client, member: Node) -> str:
 @click.argument("nodes", nargs=-1, metavar="[NODE...]", shell_complete=complete("node"))
 @task_options
 @read_only
-async def ps(
-    client: Client,
-    nodes: tuple[str, ...],
-    filters: tuple[str, ...],
-    **shown: Any,
-) -> None:
+async def ps(client: Client, nodes: tuple[str, ...], **options: Any) -> None:
     """List tasks running on one or more nodes, defaults to current node."""
-    found, errors = await inspection.gather(nodes or ("self",), lambda ref: client.get(Node, ref))
-    if found:
-        wanted = [("node", each.id) for each in found]
-        tasks = await client.tasks([*wanted, *values.filters(filters)])
-        await show_tasks(client, tasks, **shown)
-    inspection.finish(errors)
+    await show_tasks_of(client, Node, nodes or ("self",), **options)
 
 
 @node.command()

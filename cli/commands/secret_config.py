@@ -12,6 +12,7 @@ from cli.app import (
     filter_option,
     format_option,
     inspect_format_option,
+    pretty_option,
     quiet_option,
     read_only,
     warn,
@@ -26,7 +27,7 @@ from pyswarm import sops
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import Invalid
-from pyswarm.objects import Config, Secret
+from pyswarm.objects import Config, Kind, Secret
 from pyswarm.specs import ConfigSpec, Driver, SecretSpec
 lazy from pyswarm.client import Client
 lazy from pyswarm.rules.validate import MAX_CONFIG, MAX_SECRET
@@ -137,21 +138,18 @@ def _row(obj: Secret | Config, now: float) -> Struct:
     )
 
 
+def _names_argument(kind: Kind) -> Callable[[Callable[..., None]], Callable[..., None]]:
+    metavar = f"{kind.upper()}..."
+    return click.argument("names", nargs=-1, required=True, metavar=metavar, shell_complete=complete(kind))
+
+
 def _inspect[T: (Secret, Config)](noun: Noun[T]) -> click.Command:
     @click.command(
         "inspect", cls=LazyGroup.command_class, help=f"Display detailed information on {noun.kind}s."
     )
-    @click.argument(
-        "names",
-        nargs=-1,
-        required=True,
-        metavar=f"{noun.kind.upper()}...",
-        shell_complete=complete(noun.kind),
-    )
+    @_names_argument(noun.kind)
     @inspect_format_option
-    @click.option(
-        "--pretty", "human_friendly", is_flag=True, help="Print the information in a human-friendly format."
-    )
+    @pretty_option
     @read_only
     async def inspect(client: Client, names: tuple[str, ...], format: str, human_friendly: bool) -> None:
         await inspection.inspect(
@@ -167,13 +165,7 @@ def _inspect[T: (Secret, Config)](noun: Noun[T]) -> click.Command:
 
 def _rm[T: (Secret, Config)](noun: Noun[T]) -> click.Command:
     @click.command("rm", cls=LazyGroup.command_class, help=f"Remove one or more {noun.kind}s.")
-    @click.argument(
-        "names",
-        nargs=-1,
-        required=True,
-        metavar=f"{noun.kind.upper()}...",
-        shell_complete=complete(noun.kind),
-    )
+    @_names_argument(noun.kind)
     @connected
     async def rm(client: Client, names: tuple[str, ...]) -> None:
         await inspection.remove_all(client, noun.kind, names)

@@ -13,6 +13,7 @@ from cli.app import (
     format_option,
     frees_space,
     inspect_format_option,
+    pretty_option,
     quiet_option,
     read_only,
     show_warning,
@@ -32,7 +33,7 @@ from pyswarm.client import Client, update_request
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import Invalid
-from pyswarm.objects import Service, TaskState, alive
+from pyswarm.objects import Node, Service, TaskState, alive, kind_of
 from pyswarm.operations.volumes.warnings import reporting_service_change
 from pyswarm.rules.tasks.states import awaited_disk
 from pyswarm.specs import ServiceSpec
@@ -133,18 +134,19 @@ async def list_services(client: Client, filters: tuple[str, ...], format: str, q
 @name_argument("services", SERVICE, nargs=-1, required=True, shell_complete=complete("service"))
 @task_options
 @read_only
-async def ps(
-    client: Client,
-    services: tuple[str, ...],
-    filters: tuple[str, ...],
-    **shown: Any,
-) -> None:
+async def ps(client: Client, services: tuple[str, ...], **options: Any) -> None:
     """List the tasks of one or more services."""
-    found, errors = await inspection.gather(services, lambda ref: client.get(Service, ref))
+    await show_tasks_of(client, Service, services, **options)
+
+
+async def show_tasks_of(
+    client: Client, cls: type[Service | Node], names: Sequence[str], filters: Sequence[str], **shown: Any
+) -> None:
+    """Print the tasks of the named services or nodes, and then an error for each name that is unknown."""
+    found, errors = await inspection.gather(names, lambda ref: client.get(cls, ref))
     if found:
-        wanted = [("service", each.id) for each in found]
-        tasks = await client.tasks([*wanted, *values.filters(filters)])
-        await show_tasks(client, tasks, **shown)
+        wanted = [(kind_of(owner), owner.id) for owner in found]
+        await show_tasks(client, await client.tasks([*wanted, *values.filters(filters)]), **shown)
     inspection.finish(errors)
 
 
@@ -190,9 +192,7 @@ async def show_tasks(
 @service.command()
 @name_argument("services", SERVICE, nargs=-1, required=True, shell_complete=complete("service"))
 @inspect_format_option
-@click.option(
-    "--pretty", "human_friendly", is_flag=True, help="Print the information in a human-friendly format."
-)
+@pretty_option
 @read_only
 async def inspect(client: Client, services: tuple[str, ...], format: str, human_friendly: bool) -> None:
     """Display detailed information on one or more services."""

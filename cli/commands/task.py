@@ -8,6 +8,7 @@ from typing import Any
 import click
 
 from cli.app import (
+    all_containers_option,
     current_app,
     filter_option,
     format_option,
@@ -102,9 +103,7 @@ def container_row(
 
 
 @click.command(cls=GoCommand)
-@click.option(
-    "-a", "--all", "everything", is_flag=True, help="Show all containers (default shows just running)."
-)
+@all_containers_option
 @filter_option
 @format_option
 @click.option(

@@ -6,7 +6,7 @@ from typing import Any
 
 import click
 
-from cli.app import format_option
+from cli.app import all_containers_option, format_option
 from cli.compose.scope import ComposeCommand, in_project
 from cli.output.live import frames
 from cli.output.stats import LAYOUT, PAUSE, CpuShares, stats_row
@@ -17,9 +17,7 @@ from pyswarm.docker import container_state
 
 
 @click.command(cls=ComposeCommand)
-@click.option(
-    "-a", "--all", "everything", is_flag=True, help="Show all containers (default shows just running)."
-)
+@all_containers_option
 @format_option
 @click.option("--no-stream", is_flag=True, help="Disable streaming stats and only pull the first result.")
 @click.option("--no-trunc", is_flag=True, help="Do not truncate output.")

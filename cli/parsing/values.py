@@ -135,7 +135,7 @@ def mount(text: str) -> Mount:
     if driver or options:
         fields["volume_driver"] = Driver(name=driver, options=options)
     return _checked_mount(
-        Mount(volume_labels=labels, **fields), text, {key for key, _ in csv_fields(text, "mount")}
+        Mount(volume_labels=labels, **fields), {key for key, _ in csv_fields(text, "mount")}
     )
 
 
@@ -168,7 +168,7 @@ def _octal(text: str, key: str) -> int:
         raise Invalid(f"invalid value for {key}: {text}: use an octal mode such as 0400") from None
 
 
-def _checked_mount(found: Mount, text: str, keys: set[str]) -> Mount:
+def _checked_mount(found: Mount, keys: set[str]) -> Mount:
     if found.type not in _MOUNT_TYPES:
         raise Invalid(f"invalid mount type {found.type!r}: choose one of {', '.join(_MOUNT_TYPES)}")
     if not found.target:
