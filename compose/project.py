@@ -142,7 +142,7 @@ def render(value: object, form: Literal["json", "yaml"], indent: int = 2) -> str
         return json.dumps(value, indent=indent, ensure_ascii=False) + "\n"
     return yaml.dump(
         _for_yaml(value),
-        Dumper=_Dumper,
+        Dumper=Dumper,
         indent=indent,
         sort_keys=False,
         allow_unicode=True,
@@ -184,7 +184,7 @@ def _entry_for_yaml(entry: object, kind: str) -> object:
     }
 
 
-class _Dumper(yaml.SafeDumper):
+class Dumper(yaml.SafeDumper):
     """A YAML dumper that quotes every string that another parser might misread, and writes no aliases."""
 
     def ignore_aliases(self, data: object) -> bool:
@@ -207,7 +207,7 @@ def _represent_text(dumper: yaml.SafeDumper, text: str) -> yaml.ScalarNode:
     return dumper.represent_scalar("tag:yaml.org,2002:str", text, style=style)
 
 
-_Dumper.add_representer(str, _represent_text)
+Dumper.add_representer(str, _represent_text)
 
 
 def canonical_form(

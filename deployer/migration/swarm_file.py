@@ -8,6 +8,7 @@ from typing import Any
 
 import yaml
 
+from compose.project import Dumper
 from pyswarm.docker.dockerd import Json
 from pyswarm.specs import IMAGE_LABEL, STACK_LABEL  # noqa: TID251 (only to leave it out)
 
@@ -283,14 +284,8 @@ def _size(count: int | None) -> str | None:
     )
 
 
-class _Dumper(yaml.SafeDumper):
-    """Indents lists, and never writes anchors."""
-
-    def increase_indent(self, flow: bool = False, indentless: bool = False) -> None:
-        super().increase_indent(flow, False)
-
-    def ignore_aliases(self, data: object) -> bool:
-        return True
+class _Dumper(Dumper):
+    """Writes like `compose config`, but quotes less, as a person would."""
 
 
 def _represent_text(dumper: yaml.SafeDumper, text: str) -> yaml.ScalarNode:

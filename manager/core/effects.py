@@ -36,7 +36,3 @@ def list_quoted(names: Iterable[str]) -> Phrase:
     ordered = sorted(set(names))
     more = f" and {len(ordered) - MAX_LISTED} more" if len(ordered) > MAX_LISTED else ""
     return phrase("{}{}", join(", ", ordered[:MAX_LISTED]), more)
-
-
-def count(number: int, noun: str) -> str:
-    return f"{number} {noun}{'s' * (number != 1)}"

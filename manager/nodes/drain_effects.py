@@ -2,12 +2,13 @@
 
 from collections.abc import Iterator
 
-from manager.core.effects import Draft, count, list_names, quote_name
+from manager.core.effects import Draft, list_names, quote_name
 from manager.core.staged import Staged, list_drained
 from manager.core.state import View
 from manager.data.volumes.users import eligible_targets, move_group
 from manager.nodes.drain_risks import reserve_place
 from manager.scheduler.usage import Usage
+from pyswarm.docker.human import count
 from pyswarm.objects import Service, Task, Volume
 from pyswarm.rules.tasks.states import age_order, is_global, live
 from pyswarm.rules.volumes.data_loss import describe_left_paths, list_pinning_paths

@@ -2,11 +2,12 @@
 
 from collections.abc import Iterator
 
-from manager.core.effects import Draft, count, list_names, quote_name
+from manager.core.effects import Draft, list_names, quote_name
 from manager.core.staged import Staged, list_queued
 from manager.data.volumes.users import local_volumes
 from manager.nodes.drain_effects import describe_group
 from manager.nodes.reboot_waits import can_move
+from pyswarm.docker.human import count
 from pyswarm.objects import Cluster, Node, Task
 from pyswarm.rules.tasks.states import live
 from pyswarm.rules.volumes.kept_data import without_kept

@@ -2,8 +2,9 @@
 
 from collections.abc import Iterator
 
-from manager.core.effects import Draft, count
+from manager.core.effects import Draft
 from manager.core.staged import Staged
+from pyswarm.docker.human import count
 from pyswarm.objects import Channel
 
 

@@ -3,10 +3,11 @@
 from collections.abc import Iterator
 from dataclasses import replace
 
-from manager.core.effects import Draft, count, quote_name
+from manager.core.effects import Draft, quote_name
 from manager.core.staged import Staged, list_removed_services
 from manager.core.state import View
 from manager.services.pauses import explain_pause
+from pyswarm.docker.human import count
 from pyswarm.identity.mentions import about
 from pyswarm.objects import Service
 from pyswarm.rules.services.change_sentences import summarize_service

@@ -2,9 +2,10 @@
 
 from collections.abc import Iterator
 
-from manager.core.effects import Draft, count, list_quoted, quote_name
+from manager.core.effects import Draft, list_quoted, quote_name
 from manager.core.sealed import inputs_of, read_inputs
 from manager.core.staged import Staged, list_removed_previews, list_removed_services
+from pyswarm.docker.human import count
 from pyswarm.identity.mentions import mention_stack
 from pyswarm.identity.stack_names import shared_name, stack_of
 from pyswarm.objects import (

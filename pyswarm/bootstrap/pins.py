@@ -49,10 +49,14 @@ class Pin:
     def is_in(self, directory: Path) -> bool:
         """Return whether the directory has the file, with the right content."""
         try:
-            with (directory / self.name).open("rb") as file:
-                return hashlib.file_digest(file, "sha256").hexdigest() == self.sha256
+            return sha256_of(directory / self.name) == self.sha256
         except FileNotFoundError:
             return False
+
+
+def sha256_of(path: Path) -> str:
+    with path.open("rb") as file:
+        return hashlib.file_digest(file, "sha256").hexdigest()
 
 
 def pins_for(machine: str) -> list[Pin]:

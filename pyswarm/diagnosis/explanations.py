@@ -162,10 +162,6 @@ def _duration(seconds: float) -> str:
     return human.duration(seconds).lower()
 
 
-def _count(number: int, noun: str) -> str:
-    return f"{number} {noun}{'' if number == 1 else 's'}"
-
-
 def _sentence(text: object) -> str:
     text = (plain_text(text) if isinstance(text, Reason) else str(text)).rstrip(".")
     return f"{human.capitalize_word(text)}."
@@ -555,7 +551,8 @@ def _healthy(found: Service, progress: Progress, cluster: Snapshot) -> str:
 
 def _recent_failures(recent: Sequence[Task], cluster: Snapshot) -> Iterable[str]:
     if recent:
-        yield f"{_count(len(recent), 'task')} failed in the last hour, most recently {_failure(recent[0], cluster)}"
+        tasks = human.count(len(recent), "task")
+        yield f"{tasks} failed in the last hour, most recently {_failure(recent[0], cluster)}"
 
 
 def _failure(task: Task, cluster: Snapshot, explained: Sequence[Reason] = ()) -> str:
@@ -722,14 +719,16 @@ def node(found: Node, cluster: Snapshot) -> Answer:
     unreachable = [each for each in dns_status.unreachable_addresses(cluster.dns) if each.node_id == found.id]
     well = state.healthy and not outages and not unreachable
     position = 0 if unreachable else len(sentences) + 1
-    sentences.append(f"{'Healthy: it' if well else 'It'} has {_count(len(tasks), 'task')}.")
+    sentences.append(f"{'Healthy: it' if well else 'It'} has {human.count(len(tasks), 'task')}.")
     sentences[position:position] = _dns_addresses(found, cluster.dns)
     todo.append(advice(*(each.reason for each in unreachable)))
     if cluster.paths.reported:
         sentences += map(_sentence, (*cluster.paths.lines(found.id), *cluster.paths.speed_notes(found.id)))
     if outages:
         # `status` shows only the first sentence and the first remedy, so they must belong together.
-        sentences.insert(0, f"Its containers cannot reach those on {_count(len(outages), 'other node')}.")
+        sentences.insert(
+            0, f"Its containers cannot reach those on {human.count(len(outages), 'other node')}."
+        )
         todo[:0] = dict.fromkeys(outage.remedy for outage in outages)
     return Answer(about=name, well=well, said=tuple(sentences), todo=tuple(filter(None, todo)), health=state)
 
@@ -855,7 +854,7 @@ def domain(found: Domain, cluster: Snapshot) -> Answer:
     whether that is a problem."""
     sentences = [f"{found.state.capitalize()}: {descriptions.problem(found)}."] if found.reasons else []
     sentences = sentences or [
-        f"Healthy: {found.url} goes to {_count(found.tasks, 'task')} of {found.service}."
+        f"Healthy: {found.url} goes to {human.count(found.tasks, 'task')} of {found.service}."
     ]
     if found.not_after > cluster.now:
         sentences.append(

@@ -81,6 +81,11 @@ def ellipsis(text: str, width: int) -> str:
     return text if len(text) <= width else text[: width - 1] + "…"
 
 
+def count(number: int, noun: str) -> str:
+    """Format a number with its noun: `1 node`, `3 nodes`."""
+    return f"{number} {noun}{'' if number == 1 else 's'}"
+
+
 def list_first(names: Sequence[str], limit: int) -> str:
     """List up to `limit` names, and count the others: `a, b and 3 more`."""
     more = f" and {len(names) - limit} more" if len(names) > limit else ""

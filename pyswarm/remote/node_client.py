@@ -12,6 +12,7 @@ from pyswarm.api import BuildEvent, Empty, NodeCommand, NodeReply
 from pyswarm.api.node_commands import AwaitRemoval, ForwardPort, NodeRequest, RemoveImages
 from pyswarm.errors import Outage, PyswarmError
 from pyswarm.objects import Node, NodeState, Task
+from pyswarm.plumbing.grouping import group_by
 lazy from pyswarm.client import Client
 lazy from pyswarm.plumbing.concurrency import run_concurrently, until_first
 lazy from pyswarm.transport.compression import pack_pieces
@@ -112,15 +113,13 @@ async def converse[Answer](
 async def removal(client: Client, tasks: Iterable[Task]) -> None:
     """Wait until the nodes have cleaned up these removed tasks, so that their images and volumes can be removed.
     Unreachable nodes are skipped."""
-    by_node: dict[str, list[str]] = {}
-    for task in tasks:
-        by_node.setdefault(task.node_id, []).append(task.id)
+    by_node = group_by(tasks, lambda task: task.node_id)
 
-    async def on(node: str, ids: list[str]) -> None:
+    async def on(node: str, own: list[Task]) -> None:
         with suppress(PyswarmError):
-            await ask(client, AwaitRemoval(tasks=tuple(sorted(ids))), node=node)
+            await ask(client, AwaitRemoval(tasks=tuple(sorted(task.id for task in own))), node=node)
 
-    await asyncio.gather(*(on(node, ids) for node, ids in by_node.items() if node))
+    await asyncio.gather(*(on(node, own) for node, own in by_node.items() if node))
 
 
 async def pieces(

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Collection, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any, Protocol
 
@@ -346,13 +347,11 @@ async def _last_lines(client: Client, failed: Progress) -> str:
 async def last_lines(client: Client, task: str) -> list[str]:
     """Return the last lines of a task's log, with known secrets masked; none if they cannot be fetched."""
     lines: list[str] = []
-    try:
+    with suppress(PyswarmError, TimeoutError):
         async with asyncio.timeout(5):
             async for message in client.logs(LogsRequest(tasks=(task,), tail=LOG_LINES, masked=True)):
                 if not message.warning:
                     lines += plain_lines(message.data.decode(errors="replace"))
-    except PyswarmError, TimeoutError:
-        pass
     return lines[-LOG_LINES:]
 
 

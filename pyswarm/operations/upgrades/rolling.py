@@ -2,7 +2,6 @@
 
 import asyncio
 import contextlib
-import hashlib
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -10,6 +9,7 @@ from pathlib import Path
 from pyswarm import __version__
 from pyswarm.api.node_commands import ConfirmUpgrade, DescribeProgram, TakePackage
 from pyswarm.api.node_commands import Upgrade as Install
+from pyswarm.bootstrap.pins import sha256_of
 from pyswarm.errors import Conflict, Invalid, Locked, PermissionDenied, PyswarmError, Unavailable
 from pyswarm.objects import Node, NodeState, TaskState
 from pyswarm.operations.events import NodeUpgraded, NodeUpgrading, OnUpgradeEvent, UpgradeStage
@@ -232,7 +232,7 @@ class Upgrade:
         return needs.get("missing", ())
 
     async def _send(self, node: Node, file: Path) -> None:
-        request = TakePackage(name=file.name, digest=await asyncio.to_thread(_digest, file))
+        request = TakePackage(name=file.name, digest=await asyncio.to_thread(sha256_of, file))
         await ask(self._client, request, node=node.id, data=read_chunks(file))
 
     # ------------------------------------------------------------------------------ one node
@@ -388,8 +388,3 @@ def interruption_note(node: Node, services: Sequence[str]) -> str:
     if not services:
         return ""
     return f"\n{node.hostname_or_id}: tasks of these services were stopped or replaced: {', '.join(services)}"
-
-
-def _digest(file: Path) -> str:
-    with file.open("rb") as data:
-        return hashlib.file_digest(data, "sha256").hexdigest()

@@ -7,6 +7,7 @@ from functools import cached_property
 
 from pyswarm.docker import human
 from pyswarm.objects import Finding, Node, NodeState, PathReport, PeerPath, Task
+from pyswarm.plumbing.grouping import group_by
 from pyswarm.rules.tasks.states import running
 from pyswarm.status.wording import advice
 
@@ -139,9 +140,7 @@ class PathMap:
 
     def lines(self, node_id: str) -> list[str]:
         """Return a node's paths, with one line for all peers that it reaches in the same way."""
-        groups: dict[str, list[str]] = {}
-        for peer_id in self.peers(node_id):
-            groups.setdefault(self.describe(self.between(node_id, peer_id)), []).append(peer_id)
+        groups = group_by(self.peers(node_id), lambda peer_id: self.describe(self.between(node_id, peer_id)))
         return [f"Path to {self.listed(peers)}: {text}" for text, peers in groups.items()]
 
     def summary(self) -> str:
