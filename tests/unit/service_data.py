@@ -3,9 +3,13 @@
 from dataclasses import replace
 from types import SimpleNamespace
 
+from manager.core.planner import Transaction
 from manager.dispatcher.records import report
-from pyswarm.objects import DatabaseFiles, TaskStatusUpdate
-from pyswarm.rules.data.contents import declared_place
+from manager.mounts.mount_contents import record_contents
+from pyswarm.objects import DatabaseFiles, MountContent, Task, TaskStatusUpdate
+from pyswarm.rules.data.contents import declared_place, place_of
+from pyswarm.rules.data.mounts import is_written
+from pyswarm.rules.data.versions import list_data_directories, server_of
 from pyswarm.rules.tasks.states import running
 from tests.unit.stack_releases import service
 
@@ -34,3 +38,18 @@ def report_content(manager, name: str, target: str, database=None, *, has_conten
             report(tx, [update], SimpleNamespace(node_id=task.node_id))
 
     manager._call(write)
+
+
+def fill_mounts(tx: Transaction) -> None:
+    for task in list(filter(running, tx.view.tasks())):
+        reported = replace(task, status=replace(task.status, contents=tuple(_list_contents(task))))
+        tx.put(reported)
+        record_contents(tx, reported)
+
+
+def _list_contents(task: Task) -> list[MountContent]:
+    """Every writable mount has files, and a known server's directory has its database."""
+    server = server_of(task.spec)
+    databases = {path: DatabaseFiles(engine=server.engine) for path in list_data_directories(task.spec)}
+    places = map(place_of, filter(is_written, task.spec.container.mounts))
+    return [replace(place, has_content=True, database=databases.get(place.target)) for place in places]

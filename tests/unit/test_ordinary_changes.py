@@ -7,9 +7,8 @@ from pathlib import Path
 import pytest
 
 from pyswarm.objects import DatabaseFiles
-from tests.unit.service_data import DATA, image, postgres, report_content
+from tests.unit.service_data import DATA, fill_mounts, image, postgres, report_content
 from tests.unit.stack_releases import service
-from tests.unit.test_undeserved_refusals import _fill_mounts
 
 UPLOADS, CACHE, MODULES = "uploads:/app/uploads", "cache:/app/.next/cache", "modules:/app/node_modules"
 VARIABLES = ("DB_PASSWORD", "REDIS_PASSWORD", "SMTP_PASSWORD", "STRIPE_SECRET_KEY", "LETSENCRYPT_KEY")
@@ -44,7 +43,7 @@ class Shop:
             assert names, result.stderr
             self.refused += names
             result = self.manager(*command.split(), "--accept", ",".join(names))
-        self.manager._call(_fill_mounts)
+        self.manager._call(fill_mounts)
         return result.stderr
 
     def deploy(self, flags="", **services):

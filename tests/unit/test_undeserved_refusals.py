@@ -6,15 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from manager.core.planner import Transaction
-from manager.mounts.mount_contents import record_contents
-from pyswarm.objects import Cluster, DatabaseFiles, MountContent, Task
-from pyswarm.rules.data.contents import place_of
-from pyswarm.rules.data.mounts import is_written
-from pyswarm.rules.data.versions import list_data_directories, server_of
-from pyswarm.rules.tasks.states import running
+from pyswarm.objects import Cluster
 from tests.unit import stack_releases
 from tests.unit.cli_manager import CliManager
+from tests.unit.service_data import fill_mounts
 
 ROOT = Path(__file__).parents[2]
 ADDRESSES = {"private": "10.0.0.1", "public": "203.0.113.1"}
@@ -41,7 +36,7 @@ def deploy_twice(run_dir: Path, file: Path, address: str) -> list[str]:
         if refused:
             manager(*command, "--accept", ",".join(refused))
         _wait_for_tasks(manager)
-        manager._call(_fill_mounts)
+        manager._call(fill_mounts)
         manager(*command)
     return refused
 
@@ -53,21 +48,6 @@ def _wait_for_tasks(manager: CliManager) -> None:
         return True if is_applied and not is_changing else None
 
     manager.wait_for(has_started)
-
-
-def _fill_mounts(tx: Transaction) -> None:
-    for task in list(filter(running, tx.view.tasks())):
-        reported = replace(task, status=replace(task.status, contents=tuple(_list_contents(task))))
-        tx.put(reported)
-        record_contents(tx, reported)
-
-
-def _list_contents(task: Task) -> list[MountContent]:
-    """Every writable mount has files, and a known server's directory has its database."""
-    server = server_of(task.spec)
-    databases = {path: DatabaseFiles(engine=server.engine) for path in list_data_directories(task.spec)}
-    places = map(place_of, filter(is_written, task.spec.container.mounts))
-    return [replace(place, has_content=True, database=databases.get(place.target)) for place in places]
 
 
 @pytest.mark.parametrize("address", ADDRESSES)

@@ -33,7 +33,7 @@ class Provenance:
         self._writing = asyncio.Lock()
         self._records = json_records.read(file, dict[str, Repositories]) or {}
         self._loaded_file = file.with_name("loaded.json")
-        self._loaded = json_records.read(self._loaded_file, set[str]) or set[str]()
+        self._loaded = set(json_records.read(self._loaded_file, list[str]) or ())
         """The ids of the images that came to this node in an archive, and that it has not pulled or pushed since. Their
         records describe the machine that saved them, which may reach registries that this cluster cannot."""
 
