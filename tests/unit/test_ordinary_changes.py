@@ -164,6 +164,7 @@ HARMLESS = {
     "tune the database": [deploy(db=db(command="postgres -c max_connections=200"))],
     "end a protection": [deploy(db=db(**{"x-pyswarm": {"dump": False}}))],
     "accept a risk that is gone": [deploy("--accept data-discarded", web=web(version=2))],
+    "a removed database returns": [run("service rm shop_db"), deploy()],
 }
 HARMFUL = {
     "PostgreSQL's password": (store("DB_PASSWORD"), ["old-password-needed"]),
@@ -177,6 +178,10 @@ HARMFUL = {
     "rename a database's volume": ([RENAMED_DATABASE, ROLLBACK], ["database-left-behind"]),
     "rename a database with its volume": (
         [deploy("--prune --accept data-left-in-volume", db=None, sql=db(f"rows:{DATA}"), worker=service())],
+        ["database-left-behind"],
+    ),
+    "a removed database returns on another volume, twice": (
+        [run("service rm shop_db"), RENAMED_DATABASE] * 2,
         ["database-left-behind"],
     ),
     "mount a database elsewhere": ([deploy(db=db("data:/old"))], ["database-left-behind"]),

@@ -116,7 +116,8 @@ def review(view: View, stacks: Collection[str], now: float) -> Review:
                 judged = use
             elif notice := judged.left:
                 left = _describe_mount(view, volume, use, staying[use.stack])
-                if not use.left:
+                # A removed service's data is left anew if that service returns without it.
+                if not use.left or use.left.argument("heir") != notice.argument("heir") == use.service:
                     outcome.left.append((left, notice))
                 if _was_unused(use, notice) or not is_missed(view, left, now):
                     judged = replace(judged, left=replace(notice, code=RiskCode.DATA_UNUSED.value))
@@ -201,6 +202,8 @@ def _judge(
     if not services or (use.stack_removed and successor is None):  # `stack rm` has listed the volume
         has_run_without = use.left is not None and bool(use.left.argument("heir"))
         return replace(use, left=None, stack_removed=True, settled=has_run_without)
+    if service is None and use.left and use.left.argument("heir") == use.service:
+        return replace(use, left=None, settled=True)  # it ran without the data before its removal
     version = service.spec_version if service else 0
     if in_use and use.left and version != use.left_in_version:  # it cannot be removed to end the notice
         return replace(use, left=None, settled=True)
