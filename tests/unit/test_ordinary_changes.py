@@ -12,6 +12,7 @@ from tests.unit.stack_releases import service
 
 UPLOADS, CACHE, MODULES = "uploads:/app/uploads", "cache:/app/.next/cache", "modules:/app/node_modules"
 VARIABLES = ("DB_PASSWORD", "REDIS_PASSWORD", "SMTP_PASSWORD", "STRIPE_SECRET_KEY", "LETSENCRYPT_KEY")
+REDIS = DatabaseFiles(engine="redis")
 OVERRIDE = json.dumps({"services": {"web": {"environment": ["DEBUG=1"]}}})
 
 
@@ -133,7 +134,11 @@ HARMLESS = {
     "cache in memory": [deploy(web=web(UPLOADS, MODULES, tmpfs=["/app/.next/cache"]))],
     "uploads move to S3": [deploy(web=web(CACHE, MODULES))],
     "read-only uploads": [deploy(web=web(f"{UPLOADS}:ro", CACHE, MODULES))],
-    "Redis without a volume": [deploy(redis=redis())],
+    "Redis without a volume": [
+        lambda shop: report_content(shop.manager, "shop_redis", "/data", REDIS, image_volumes=("/data",)),
+        deploy(redis=redis()),
+    ],
+    "another service at Redis's path": [deploy("--prune", redis=None, s3=service(volumes=["s3:/data"]))],
     "remove a mount with service update": [run("service update --mount-rm /app/.next/cache shop_web")],
     "roll back a service's new mount": [
         run("service update --mount-add src=files,dst=/files shop_web"),
@@ -155,7 +160,7 @@ HARMLESS = {
     "restart the stack": [run("stack restart shop")],
     "stop and start the database": [run("service scale shop_db=0"), run("service scale shop_db=1")],
     "anonymous files": in_swarm_service("/home/app"),
-    "anonymous Redis": in_swarm_service("/data", DatabaseFiles(engine="redis")),
+    "anonymous Redis": in_swarm_service("/data", REDIS),
     "new generated variable": [
         lambda shop: shop.generated.append("CSRF_KEY"),
         deploy(web=web(environment={"CSRF_KEY": "${CSRF_KEY}"})),
@@ -184,6 +189,7 @@ HARMFUL = {
         [run("service rm shop_db"), RENAMED_DATABASE] * 2,
         ["database-left-behind"],
     ),
+    "rename Redis's volume": ([deploy(redis=redis("jobs:/data"))], ["data-left-in-volume"]),
     "mount a database elsewhere": ([deploy(db=db("data:/old"))], ["database-left-behind"]),
     "anonymous database": (
         in_swarm_service("/db", DatabaseFiles(engine="sqlite")),

@@ -63,6 +63,9 @@ def is_missed(view: View, left: LeftMount, now: float) -> bool:
     # A preview starts empty anyway, and its volumes end with it.
     if successor is None or view.stack(stack_of(successor)).preview or _is_known_empty(view, left, now):
         return False
+    # A cache server may go, or do without its files. Only other files in their place may be a slip.
+    if left.content.database and left.content.database.engine in CACHE_ENGINES:
+        return successor.spec.name == left.service and find_mount(successor, left.content.target) is not None
     if _has_other_storage(view, left, successor):
         return left.has_database or not is_scratch_path(left.content.target)
     return left.has_database and not _is_still_served(view, left, successor)
