@@ -170,6 +170,11 @@ HARMLESS = {
     "end a protection": [deploy(db=db(**{"x-pyswarm": {"dump": False}}))],
     "accept a risk that is gone": [deploy("--accept data-discarded", web=web(version=2))],
     "a removed database returns": [run("service rm shop_db"), deploy()],
+    "another configuration file": [deploy(proxy=service(volumes=[f"/srv/{n}.conf:/app.conf"])) for n in "ab"],
+    "move the project's settings": [
+        lambda shop: [Path(name).mkdir() or Path(name, "site").write_text(name) for name in "ab"],
+        *(deploy(proxy=service(volumes=[f"./{name}:/etc/nginx/conf.d"])) for name in "ab"),
+    ],
 }
 HARMFUL = {
     "PostgreSQL's password": (store("DB_PASSWORD"), ["old-password-needed"]),
@@ -190,6 +195,10 @@ HARMFUL = {
         ["database-left-behind"],
     ),
     "rename Redis's volume": ([deploy(redis=redis("jobs:/data"))], ["data-left-in-volume"]),
+    "rename a volume of settings": (
+        [deploy(git=service(volumes=[f"{name}:/etc/gitlab"])) for name in ("keys", "config")],
+        ["data-left-in-volume"],
+    ),
     "mount a database elsewhere": ([deploy(db=db("data:/old"))], ["database-left-behind"]),
     "anonymous database": (
         in_swarm_service("/db", DatabaseFiles(engine="sqlite")),

@@ -11,6 +11,7 @@ from pyswarm.rules.data.contents import place_of
 from pyswarm.rules.data.engines import CACHE_ENGINES
 from pyswarm.rules.data.mounts import is_lasting_database, is_scratch_path, is_written, written_sources
 from pyswarm.rules.data.versions import find_data_directory, list_data_directories, server_of
+from pyswarm.rules.volumes.changed_files import STATIC_SUFFIXES
 from pyswarm.rules.volumes.left_data import MountTable
 from pyswarm.specs import Mount
 
@@ -67,8 +68,15 @@ def is_missed(view: View, left: LeftMount, now: float) -> bool:
     if left.content.database and left.content.database.engine in CACHE_ENGINES:
         return successor.spec.name == left.service and find_mount(successor, left.content.target) is not None
     if _has_other_storage(view, left, successor):
-        return left.has_database or not is_scratch_path(left.content.target)
+        return left.has_database or not _is_replaceable(left.content.target, successor)
     return left.has_database and not _is_still_served(view, left, successor)
+
+
+def _is_replaceable(path: str, successor: Service) -> bool:
+    """Return whether the path has scratch files, or settings that were mounted without `:ro`."""
+    mount = find_mount(successor, path)
+    has_shipped_settings = mount is not None and bool(mount.bundle) and path.startswith("/etc/")
+    return is_scratch_path(path) or path.endswith(STATIC_SUFFIXES) or has_shipped_settings
 
 
 def _has_other_storage(view: View, left: LeftMount, successor: Service) -> bool:
