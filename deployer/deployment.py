@@ -303,7 +303,8 @@ class Deployment:
             difference = selection and await earlier_selection.compare(
                 self.client, self.stack.name, selection
             )
-            risk = difference and difference.find_risk(prunes=self.options.prune)
+            has_disabled = bool(self.stack.project and self.stack.project.disabled)
+            risk = difference and difference.find_risk(prunes=self.options.prune and has_disabled)
             self._own_risks = (risk,) if risk else ()
         return self._own_risks
 

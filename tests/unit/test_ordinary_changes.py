@@ -175,6 +175,10 @@ HARMLESS = {
         lambda shop: [Path(name).mkdir() or Path(name, "site").write_text(name) for name in "ab"],
         *(deploy(proxy=service(volumes=[f"./{name}:/etc/nginx/conf.d"])) for name in "ab"),
     ],
+    "delete a profile": [
+        deploy("--profile jobs", worker=service(profiles=["jobs"])),
+        deploy("--prune", worker=None),
+    ],
 }
 HARMFUL = {
     "PostgreSQL's password": (store("DB_PASSWORD"), ["old-password-needed"]),
