@@ -2,18 +2,20 @@
 
 Those variables stay stored, because the data that the removal keeps may need them."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from manager.core.factory import ObjectFactory
 from manager.core.sealed import inputs_of, unpack
 from manager.core.staged import Staged
 from manager.core.state import View
-from pyswarm.api import DeployRequest, StackSources
+from pyswarm.api import DeployRequest
 from pyswarm.identity.stack_names import owner_of, shared_name
+from pyswarm.images import references
 from pyswarm.objects import Reason, Volume
 from pyswarm.rules.volumes.kept_data import is_kept
 from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.rules.volumes.volume_writers import mounts_volume
+from pyswarm.specs import ServiceSpec
 from pyswarm.status.risks import RiskCode, new_risk
 
 
@@ -44,7 +46,7 @@ def find_inherited(staged: Staged) -> Iterator[Reason]:
         kept = _list_kept_volumes(staged, owner)
         # The old data needs the old values, and whoever mounts it can read more than they would tell.
         mounts_old_data = any(mounts_volume(spec, volume) for spec in request.services for volume in kept)
-        if names and not (mounts_old_data or _has_same_files(staged, owner, request.release.sources)):
+        if names and not (mounts_old_data or _is_same_app(staged, owner, request.services)):
             yield new_risk(
                 RiskCode.VARIABLES_INHERITED,
                 _describe(owner, names, kept),
@@ -53,15 +55,15 @@ def find_inherited(staged: Staged) -> Iterator[Reason]:
             )
 
 
-def _has_same_files(staged: Staged, stack: str, sources: StackSources) -> bool:
-    """Return whether the deploy repeats the last one of the removed stack."""
+def _is_same_app(staged: Staged, stack: str, services: Iterable[ServiceSpec]) -> bool:
+    """Return whether the removed stack had just these images, in whatever version."""
     definitions = staged.view.stack(stack).definitions[-1:]
-    earlier = filter(None, (unpack(staged.factory, last.revision.content).sources for last in definitions))
-    return any(_read_files(old) == _read_files(sources) for old in earlier)
+    earlier = (unpack(staged.factory, last.revision.content).services for last in definitions)
+    return any(_list_repositories(old) == _list_repositories(services) for old in earlier)
 
 
-def _read_files(sources: StackSources) -> list[bytes]:
-    return [file.data for file in sources.files if file.kind == "file"]
+def _list_repositories(services: Iterable[ServiceSpec]) -> set[str]:
+    return {references.parse(spec.task.container.image).repository for spec in services}
 
 
 def _list_kept_volumes(staged: Staged, name: str) -> list[Volume]:

@@ -9,6 +9,7 @@ import pytest
 from pyswarm.objects import StackVariables
 from tests.unit.manager.migrations.stores import upgrade_manager
 from tests.unit.previews import PREVIEWS, deploy_preview, running_with_domains
+from tests.unit.service_data import image
 from tests.unit.stack_releases import service, specs, write
 
 OLD = "made-up-for-the-old-stack"
@@ -37,7 +38,7 @@ def environment(manager) -> tuple[str, ...]:
 
 
 def write_other_app(project, **options) -> None:
-    write(project, {"web": service(2, **options)}, name="shop", **PREVIEWS)
+    write(project, {"web": service(image=image("other", 2), **options)}, name="shop", **PREVIEWS)
 
 
 def test_the_refusals_advice_starts_afresh(manager, project, removal):
@@ -51,7 +52,8 @@ def test_the_refusals_advice_starts_afresh(manager, project, removal):
     assert environment(manager) == ("KEY=new",)
 
 
-def test_the_same_deploy_brings_the_stack_back(manager, removal):
+def test_the_same_app_gets_its_variables_back(manager, project, removal):
+    write(project, {"web": service(2, env_file=".env")}, name="shop")
     assert "--accept" not in removal
     manager("deploy")
     assert environment(manager) == (f"KEY={OLD}", f"TOKEN={OLD}")
@@ -69,7 +71,7 @@ def test_one_acceptance_keeps_the_variables_that_a_deploy_uses(manager, project,
 
 def test_a_kept_volume_gets_its_generated_password_again(manager, project):
     def write_database(volume: str) -> None:
-        web = service(environment=["PASSWORD"], volumes=[f"{volume}:/db"])
+        web = service(image=image(volume), environment=["PASSWORD"], volumes=[f"{volume}:/db"])
         write(
             project,
             {"web": web},
@@ -92,7 +94,7 @@ def test_a_kept_volume_gets_its_generated_password_again(manager, project):
 @pytest.mark.parametrize(("volume", "code"), [("data", 0), ("other", 1)])
 def test_only_the_old_volumes_bring_all_old_variables(manager, project, volume, code):
     def deploy(version: int, volume: str, *names: str, code: int = 0) -> None:
-        web = service(version, environment=list(names), volumes=[f"{volume}:/db"])
+        web = service(image=image(f"app{version}"), environment=list(names), volumes=[f"{volume}:/db"])
         write(project, {"web": web}, name="shop", volumes={volume: {}})
         manager("deploy", "--accept", "data-left-in-volume", code=code)
 

@@ -833,7 +833,9 @@ def test_a_new_connection_asks_for_a_removed_stacks_variables(swarm, repository,
     swarm("stack", "env", "set", "shop", "KEPT=old", "RENEWED=old")
     connect(swarm, repository)
     swarm("stack", "rm", "shop")
-    repository.push("Another app", compose(3, environment=["KEPT", "RENEWED"]))
+    repository.push(
+        "Another app", compose(3, image=pinned(3).replace("app", "other"), environment=["KEPT", "RENEWED"])
+    )
     (env_file := tmp_path / "new.env").write_text("RENEWED=new")
     refusal = connect(swarm, repository, "--env-file", str(env_file), code=1).stderr
     assert "variables-inherited: this deploy would get KEPT," in refusal and not specs(swarm)
