@@ -71,13 +71,25 @@ def test_only_the_variables_of_an_initialised_server_count(swarm, project, engin
     swarm("service", "update", "-d", "--env-add", f"{variable}={NEW}", "shop_db", code=code)
 
 
-def test_the_same_password_may_move_into_a_secret_but_not_go(swarm, project):
+def test_the_same_password_may_move_into_a_secret_but_not_be_empty(swarm, project):
     deploy_db(swarm, project, literal(OLD))
-    write_db(project, {})
+    write_db(project, literal(""))
     assert REFUSED in swarm("deploy", code=1).stderr
     write_db(project, FROM_SECRET)
     (project / "key.txt").write_text(f"{OLD}\n")
     swarm("deploy")
+
+
+def test_postgresql_may_do_without_its_password_unless_its_clients_lose_it(swarm, project):
+    steps = [
+        (literal(OLD), literal(OLD), 0),
+        ({}, {}, 1),
+        ({}, literal(OLD), 0),
+        (literal(NEW), literal(NEW), 1),
+    ]
+    for db, web, code in steps:
+        write(project, {"db": postgres(16, **db), "web": service(**web)}, name="shop", volumes={"data": {}})
+        swarm("deploy", code=code)
 
 
 def test_a_running_server_is_known_by_its_image(swarm, project):

@@ -41,8 +41,18 @@ def find_changed_passwords(staged: Staged) -> Iterator[Reason]:
             for account in _ACCOUNTS.get(engine, ()):
                 old = _find_last_password(staged, after, source, account)
                 name, new = _read_password(staged, after.spec, account)
-                if old and new is not None and new != old:
-                    yield _describe(staged.view, after, name)
+                # Other images need the variable at each start, or turn off authentication without it.
+                is_optional = engine == POSTGRESQL.name and not name
+                if old and new not in (None, old) and (not is_optional or _others_lose(staged, after, old)):
+                    yield _describe(staged.view, after, name or "password")
+
+
+def _others_lose(staged: Staged, server: Service, password: str) -> bool:
+    """Return whether the change also takes the password from another service, as a shared env file would."""
+    pairs = ((old.spec.task, new.spec.task) for old, new in staged.updated(Service) if new.id != server.id)
+    return any(
+        password in entry for old, new in pairs for entry in {*old.container.env} - {*new.container.env}
+    )
 
 
 def _find_databases(view: View, before: Service | None, after: Service) -> dict[str, str]:
@@ -68,7 +78,7 @@ def _find_last_password(staged: Staged, service: Service, source: str, account: 
         other = staged.view.service_named(spec.name)
         # A sidecar mounts the files too, but replaces no server and may have no password.
         is_renamed = (other is None or other.pending_delete) and password and present
-        if is_same_service or is_renamed:
+        if (is_same_service and (password != "" or not present)) or is_renamed:
             return password
     return None
 
@@ -96,7 +106,7 @@ def _read_password(staged: Staged, spec: ServiceSpec, account: Sequence[str]) ->
             return name, env[name]
         if path := env.get(f"{name}_FILE"):
             return f"{name}_FILE", _read_file(staged, spec, posixpath.normpath(path))
-    return next((name for name in account if name in env), "password"), ""
+    return next((name for name in account if name in env), ""), ""
 
 
 def _read_file(staged: Staged, spec: ServiceSpec, path: str) -> str | None:
