@@ -386,7 +386,7 @@ def test_a_revision_records_no_kept_volume(swarm, project):
     )
     recorded = swarm.objects(lambda view: snapshot(view, "shop").volumes)
     assert "shop_data" in [spec.name for spec in recorded] and "kept" not in str(recorded)
-    assert "`pyswarm why shop_data`" in run(swarm, "database upgrade --revert shop_db", 1)
+    assert "`pyswarm volume backups shop_data`" in run(swarm, "database upgrade --revert shop_db", 1)
 
 
 async def test_the_web_ui_asks(tmp_path):
