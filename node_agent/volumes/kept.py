@@ -22,7 +22,7 @@ from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Finding
 from pyswarm.plumbing.clock import Clock, RandomIds
 from pyswarm.rules.volumes import kept_data
-from pyswarm.rules.volumes.kept_data import KeptCause, cause_in
+from pyswarm.rules.volumes.kept_data import KeptCause, cause_in, is_of_same_time
 
 log = logging.getLogger(__name__)
 
@@ -62,7 +62,9 @@ def select_last_undos(volumes: Sequence[LocalVolume]) -> list[LocalVolume]:
 
     undos = [kept for kept in volumes if cause_in(kept.labels) not in ("discarded", *kept_data.DUPLICATES)]
     newest = {subject(kept): kept.kept_at for kept in sorted(undos, key=lambda kept: kept.kept_at)}
-    return [kept for kept in undos if kept.kept_at == newest[subject(kept)]]
+    return [
+        kept for kept in undos if is_of_same_time(cause_in(kept.labels), kept.kept_at, newest[subject(kept)])
+    ]
 
 
 def _disk_space(path: Path) -> tuple[int, int]:

@@ -21,7 +21,7 @@ from pyswarm.objects import Object, Volume, VolumeOwner
 from pyswarm.objects.anonymous_volumes import clean_path, renewal_count, unwritten_paths
 from pyswarm.objects.volume_operations import Copy
 from pyswarm.rules.tasks.states import age_order
-from pyswarm.rules.volumes.kept_data import find_removed, select_kept
+from pyswarm.rules.volumes.kept_data import cause_of, find_removed, is_of_same_time, select_kept
 from pyswarm.rules.volumes.volume_owners import display_name, inherited_volume
 from pyswarm.rules.volumes.volume_titles import mention_name
 from pyswarm.specs import VolumeSpec
@@ -79,12 +79,14 @@ def _find_kept_together(
     """If `source` is kept data of `target`, yield (kept volume, member) for other members' data of that time."""
     if not source.kept_at or source.spec.labels.get(KEPT_OF) != target.spec.name:
         return
-    same_time = [kept for kept in view.volumes() if kept.kept_at == source.kept_at and visible(kept)]
+    cause, at = cause_of(source), source.kept_at
+    same_time = [v for v in view.volumes() if is_of_same_time(cause, v.kept_at, at) and visible(v)]
+    # Several replicas may have been kept. The source's node has to be reachable anyway.
+    same_time.sort(key=lambda kept: (abs(kept.kept_at - at), kept.node_id != source.node_id))
     for member in restore_group(view, target):
         candidates = [kept for kept in same_time if kept.spec.labels.get(KEPT_OF) == member.spec.name]
         if candidates and member.id != target.id:
-            # Several replicas may have been kept. The source's node has to be reachable anyway.
-            yield next((kept for kept in candidates if kept.node_id == source.node_id), candidates[0]), member
+            yield candidates[0], member
 
 
 def _record_unwritten(tx: Transaction, ref: str, visible: Callable[[Object], bool]) -> Volume | None:

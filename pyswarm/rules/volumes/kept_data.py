@@ -58,6 +58,11 @@ def cause_of(kept: Volume) -> KeptCause:
     return "checkpoint" if kept.is_checkpoint else cause_in(kept.spec.labels)
 
 
+def is_of_same_time(cause: KeptCause, at: float, other: float) -> bool:
+    """Return whether kept data with these two times belongs together. Clients remove volumes one after the other."""
+    return abs(at - other) <= (60.0 if cause == "removed" else 0.0)
+
+
 def title_of(kept: Volume) -> str:
     """Return the name by which users know the volume whose data this is."""
     return kept.spec.labels.get(KEPT_SOURCE) or kept.spec.labels[KEPT_OF]

@@ -6,10 +6,14 @@ import pytest
 
 from manager.data.replicas.replication import due
 from manager.data.requests.changes import bind_volume, with_new_spec
+from manager.data.requests.copy_requests import copy_volume
 from manager.services.desired import update_service
+from manager.stacks.removal import remove
 from node_agent.fence import failover_times
 from pyswarm.identity.stack_names import stack_labels
 from pyswarm.objects import Volume
+from pyswarm.objects.volume_operations import Copy
+from pyswarm.rules.volumes.kept_data import select_kept
 from pyswarm.specs import VolumeSpec, with_container
 from pyswarm.status.risks import RiskCode
 from tests.golden.stage import Stage
@@ -97,3 +101,17 @@ def test_a_manual_failover_names_a_member_without_a_replica(copied, is_split):
 def test_a_global_reader_blocks_no_replica():
     stage = Stage(*DATABASE, "create logs image=a:1 mode=global reads=data")
     assert [copy.node_id for copy in due(stage.view, stage.now).copies] == ["n2"]
+
+
+def test_volumes_that_one_command_has_removed_return_together():
+    stage = Stage("node n1")
+    for pause in ("1h", "30s", "1s"):  # as by `compose up` and `compose down -v`
+        stage.do("volume data wal", "bind data n1", "bind wal n1")
+        for name in ("data", "wal"):
+            stage._change(lambda tx, name=name: remove(tx, "volume", name, force=False))
+            stage.do("tick 0.1s")
+        stage.do(f"tick {pause}")
+    stage.do("volume data wal", "bind data n1", "bind wal n1", "create db image=a:1 volume=data+wal")
+    data, wal = (select_kept(stage.view.volumes(), name)[1] for name in ("data", "wal"))
+    stage._change(lambda tx: copy_volume(tx, data, "data", lambda _: True))
+    assert stage.view.by_name(Volume, "wal").operation == Copy(wal.spec.name)

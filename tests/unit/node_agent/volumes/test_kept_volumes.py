@@ -35,7 +35,7 @@ class Disk:
         )
 
     def keep(self, name, cause="removed", age=3600, **fields):
-        self.time += 10
+        self.time += 100
         self.store.create(LocalVolume(name=name, created=self.time - age, **fields))
         (self.store.data(name) / "file").write_text(name)
         self.kept.keep(name, cause)
@@ -72,8 +72,10 @@ def test_duplicates_and_crash_loops_give_way_before_the_oldest(tmp_path):
 def test_the_last_undo_gives_way_only_to_a_nearly_full_disk(tmp_path):
     disk = Disk(tmp_path)
     disk.keep("db", "checkpoint"), disk.keep("a"), disk.keep("db", "replaced"), disk.keep("b")
+    disk.time -= 99  # one command removes its volumes one after the other
+    disk.keep("c")
     disk.keep("anonymous", "discarded")
-    assert disk.sweep(SHORT) == ["db", "b"]
+    assert disk.sweep(SHORT) == ["db", "b", "c"]
     assert disk.sweep(NEARLY_FULL) == []
     assert list(tmp_path.iterdir()) == []
 
