@@ -288,7 +288,7 @@ class ObjectService:
             disks = await self.disk_survey.take((), [node])
         mutation = _Recorded(self.permissions.authorized(peer, stage, accepted, disks), self.factory)
         await self.controller.submit(mutation)
-        if request.kind == "volume":
+        if request.kind in ("volume", "stack"):
             await self.volume_remover.finish()
         return RisksResponse(risks=mutation.risks)
 

@@ -15,7 +15,7 @@ from manager.core.state import Changed, View
 from manager.data.restore_points.inventory import forget_point, record_reported
 from manager.data.transfers.transfer import ask_node
 from pyswarm.api.node_commands import GiveUpVolume, KeptVolume
-from pyswarm.errors import PyswarmError
+from pyswarm.errors import Conflict, PyswarmError
 from pyswarm.objects import Node
 from pyswarm.objects.nodes import RemovedVolume
 from pyswarm.plumbing.clock import Clock
@@ -59,12 +59,16 @@ class VolumeRemover:
         async with self._turns[node_id]:
             node = await self._controller.read(lambda view: view.node(node_id))
             done: list[tuple[RemovedVolume, KeptVolume | None]] = []
+            unmade: set[str] = set()
             for removal in node.removed_volumes if node else ():
                 try:
+                    if removal.name in unmade:
+                        raise Conflict("an earlier step has yet to give the data that name")
                     done.append((removal, await self._ask(node_id, removal)))
                 except (PyswarmError, TimeoutError) as error:
                     # A returning node first has to stop its old tasks.
                     log.debug("node %s still has the removed volume %s: %s", node_id, removal.name, error)
+                    unmade.add(removal.kept_as.name if removal.kept_as else "")
             if done:
                 with suppress(PyswarmError):  # they stay due, and are safe to repeat
                     await self._controller.submit(partial(_record_done, node_id=node_id, done=done))

@@ -1,8 +1,10 @@
 """A removed volume's data never serves a new volume of its name, and the removal never takes the new data."""
 
+from unittest.mock import AsyncMock
+
 import pytest
 
-from manager.data.restore_points.remover import _record_done
+from manager.data.restore_points.remover import VolumeRemover, _record_done
 from manager.stacks.removal import remove
 from node_agent.interfaces import Paths
 from node_agent.task_storage.storage import Storage
@@ -10,6 +12,7 @@ from node_agent.volumes.copies import RECEIVED, mark_generation
 from node_agent.volumes.store import LocalVolume
 from pyswarm.api.node_commands import GiveUpVolume
 from pyswarm.docker.labels import KEPT_OF
+from pyswarm.errors import Conflict
 from pyswarm.objects import Generation, Node, TaskState
 from pyswarm.status.codes import Code
 from tests.golden.stage import Stage
@@ -55,3 +58,17 @@ def test_a_node_gives_up_only_the_removed_volume(tmp_path, marked_as, created, j
         )
     assert directory.exists() != is_kept
     assert [kept.labels[KEPT_OF] for kept in storage.uses.kept.list()] == (["data"] if is_kept else [])
+
+
+async def test_a_purge_waits_until_the_node_has_made_the_restore_point(monkeypatch):
+    stage = Stage("node n1", "volume data", "bind data n1")
+    stage._change(lambda tx: remove(tx, "volume", "data", force=True))
+    (point,) = stage.view.volumes()
+    stage._change(lambda tx: remove(tx, "volume", point.id, force=True, for_good=True))
+    controller = AsyncMock(read=AsyncMock(side_effect=lambda read: read(stage.view)))
+    controller.submit.side_effect = stage._change
+    answers = [Conflict("an old task still runs"), None, None]
+    monkeypatch.setattr(VolumeRemover, "_ask", AsyncMock(side_effect=answers))
+    for remaining in (2, 0):
+        await VolumeRemover(controller, None, None).finish()
+        assert len(stage.view.node("n1").removed_volumes) == remaining
