@@ -189,7 +189,8 @@ class Access:
                     f"secret {_name(changed.after)}",
                     [phrase("the backups of {}", mention(v)) for v in backup_volumes],
                 )
-            if changed.after is not None:
+            is_left = changed.before is None and isinstance(changed.after, Volume) and changed.after.original
+            if changed.after is not None and not is_left:  # the managers label what a removal leaves
                 claims.authorize(changed.before, changed.after)
         self.check_quota(view, changes)
 
@@ -392,15 +393,13 @@ def _authorize_domains(view: View, before: Object | None, after: Service) -> Non
 
 
 def _is_named_by_managers(view: View, obj: Object) -> bool:
-    """Return whether this is a scratch volume, a removal's restore point, or an anonymous volume that comes back."""
+    """Return whether this is a scratch volume, a removal's restore point, or a removed volume that comes back."""
     if not isinstance(obj, Volume):
         return False
     stack = view.stack(stack_of(obj))
-    anonymous = {entry.name for point in stack.restore_points for entry in point.volumes if entry.owner}
-    anonymous.update(
-        kept.original.name for kept in stack.members(Volume) if kept.original and kept.original_owner
-    )
-    return obj.is_scratch or bool(obj.original) or obj.spec.name in anonymous
+    removed = {entry.name for point in stack.restore_points for entry in point.volumes if entry.owner}
+    removed.update(kept.original.name for kept in stack.members(Volume) if kept.original)
+    return obj.is_scratch or bool(obj.original) or obj.spec.name in removed
 
 
 def _authorize_owners(view: View, spec: ServiceSpec, used: Iterable[_Lendable]) -> None:
