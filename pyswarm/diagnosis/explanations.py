@@ -1085,7 +1085,9 @@ def lost_writes(volume: Volume, cluster: Snapshot) -> str:
         text += f" {', '.join(map(display_name, partners))} failed over with it."
     previous = cluster.known.node(volume.failed_over_from)
     if previous and not left_data.holds_offered_data(previous.id, volume):
-        text += f" That data stays on {previous.hostname_or_id}: see `pyswarm volume ls`."
+        text += (
+            f" That data stays on {previous.hostname_or_id}: see `pyswarm volume backups {volume.spec.name}`."
+        )
         # `volumes_move_after` and `volume update` do not wait for the node to fence itself.
         is_fenced = volume.spec.failover and previous.status.since + volume.spec.failover <= cluster.now
         if may_be_cut_off(previous) and not is_fenced:
