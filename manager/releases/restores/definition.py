@@ -10,6 +10,7 @@ from manager.core.planner import Transaction
 from manager.core.sealed import unpack
 from manager.core.state import View
 from manager.data.restore_points.definitions import find_definition_of, list_files, read_variables
+from manager.data.restore_points.places import locate
 from manager.data.restore_points.recording import adopt_restore_points
 from manager.data.risks.data_dependencies import find_dependencies
 from manager.releases import removals, rollbacks
@@ -40,10 +41,13 @@ def restore(tx: Transaction, factory: ObjectFactory, code: RestoredCode, access:
     for file in list_files(view, definition):
         _put_back(tx, replace(file, meta=Meta()))
     content = unpack(factory, definition.revision.content)
+    left = {entry.name: entry.kept for entry in locate(view, removal).volumes} if removal else {}
     for volume in list(view.stack(stack).members(Volume)):
         is_recreated = volume.replacement is not None and volume.spec.name in volume.replacement.created
         if is_recreated and (removed := describe_removed(view, stack, volume.spec.name, content)):
-            tx.put(replace(volume, spec=removed.spec, owner=removed.owner))
+            data = view.by_name(Volume, left.get(volume.spec.name, ""))
+            backups = replace(volume.backups, series=data.original_series) if data else volume.backups
+            tx.put(replace(volume, spec=removed.spec, owner=removed.owner, backups=backups))
     adopt_restore_points(tx, stack, definition.removed_at)
     response = rollbacks.restore(tx, factory, definition.revision, code, access)
     return pause_after_rollback(tx, stack, response) if undoes_release else response

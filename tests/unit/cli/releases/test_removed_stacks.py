@@ -146,6 +146,15 @@ def test_removed_volumes_come_back_from_their_restore_points(shop, removals):
     run(shop, "stack restore shop")  # its history now has a restore too
 
 
+def test_a_volume_that_comes_back_continues_its_backups(shop):
+    data = shop.objects(lambda view: view.by_name(Volume, "shop_data"))
+    run(shop, "stack rm -v shop")
+    for node in shop.objects(lambda view: list(view.nodes())):
+        shop.note(node, removed_volumes=())
+    restore(shop, "stack restore shop")
+    assert shop.objects(lambda view: view.by_name(Volume, "shop_data")).backups.series == data.id
+
+
 def test_only_the_stacks_own_volumes_are_removed(shop):
     run(shop, "volume create elsewhere")
     run(shop, "service create -d --name reader --mount src=shop_uploads,dst=/u,readonly " + pinned(1))
