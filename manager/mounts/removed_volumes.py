@@ -17,8 +17,10 @@ def has_removed_data(node: Node, name: str) -> bool:
 
 
 def awaits_removal(view: View, name: str, node_id: str) -> bool:
-    """Return whether a task could find a removed volume's data under this name, on the node or, with "", on any.
+    """Return whether a task could find a removed volume's data under this name, or miss data that returns to it, on the
+    node or, with "", on any.
 
     A node that is down gets no tasks, so nothing waits for it."""
     nodes = filter(None, [view.node(node_id)]) if node_id else view.nodes()
-    return any(has_removed_data(node, name) and view.is_ready(node.id) for node in nodes)
+    steps = (step for node in nodes if view.is_ready(node.id) for step in node.removed_volumes)
+    return any(name in (step.name, step.kept_as and step.kept_as.name) for step in steps)

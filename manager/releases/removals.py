@@ -56,8 +56,7 @@ def _begin(tx: Transaction, cipher: Cipher, stack: str, live: StackRevision | No
     volumes = [
         describe_volume(volume, tx.now)
         for volume in view.stack(stack).members(Volume)
-        if (volume.node_id or volume.scattered)
-        and not (volume.is_scratch or is_kept(volume) or mounts_device(volume.spec))
+        if volume.node_id and not (volume.is_scratch or is_kept(volume) or mounts_device(volume.spec))
     ]
     point = record_restore_point(
         view, tx.put, stack, "replaced", volumes, now=tx.now, cause="stack rm", live=live

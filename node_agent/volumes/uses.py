@@ -140,6 +140,10 @@ class VolumeUses:
                 return
             if request.skips_trash or not presence.exists(self._volumes.data(name)):
                 self.delete(name)
+            elif request.kept_as and self.kept.find(name):  # it returns to its former name
+                with suppress(NotFound):
+                    self.discard(request.kept_as, "removed")
+                self.kept.keep_as(name, request.kept_as, request.labels, 0.0)
             elif request.kept_as and self._is_worth_keeping(name):
                 self.kept.keep_as(name, request.kept_as, request.labels, request.removed_at)
             else:

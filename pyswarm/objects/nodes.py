@@ -262,7 +262,7 @@ class RemovedVolume(Message):
     at: float
     is_for_good: bool = False
     kept_as: VolumeSpec | None = None
-    """The name and the labels of the kept volume that its data becomes."""
+    """The name and the labels of the kept volume that its data becomes, or of the volume that kept data returns to."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -8,11 +8,11 @@ from manager.data.volumes.users import is_data_missing
 from manager.mounts.backup_series import series_of
 from manager.mounts.removed_volumes import may_have_data
 from manager.mounts.volume_generations import copy_on, replaced_copy_on
-from pyswarm.identity.stack_names import stack_of
+from pyswarm.identity.stack_names import stack_labels, stack_of
 from pyswarm.objects import Volume
 from pyswarm.objects.nodes import RemovedVolume
 from pyswarm.rules.volumes.generations import generation_of
-from pyswarm.rules.volumes.kept_data import KeptCause, is_kept, kept_labels, kept_name, lifetime
+from pyswarm.rules.volumes.kept_data import KeptCause, is_kept, kept_labels, kept_name, lifetime, select_kept
 from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.specs import VolumeSpec
 
@@ -56,6 +56,21 @@ def _describe_point(view: View, volume: Volume, node_id: str, now: float) -> Vol
         original_owner=volume.owner,
         original_series=series_of(volume),
     )
+
+
+def return_per_node_data(tx: Transaction, stack: str, name: str, since: float) -> None:
+    """Undo the first removal since then of a volume without a home node: each node gives its data the name again."""
+    volume = VolumeSpec(name=name, labels=stack_labels(stack))
+    for node in list(tx.view.nodes()):
+        made = [(v.kept_at, v.spec) for v in select_kept(tx.view.volumes(), name) if v.node_id == node.id]
+        due = [(r.at, r.kept_as) for r in node.removed_volumes if r.name == name and r.kept_as]
+        if kept := next(
+            (spec for at, spec in (*made, *due) if at >= since and stack_of(spec) == stack), None
+        ):
+            step = RemovedVolume(name=kept.name, volume_id=kept.name, at=tx.now, kept_as=volume)
+            tx.put(replace(node, removed_volumes=(*node.removed_volumes, step)))
+            if record := tx.view.by_name(Volume, kept.name):
+                tx.delete(record)
 
 
 def forget_copies(tx: Transaction, name: str) -> None:

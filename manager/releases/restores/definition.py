@@ -12,6 +12,7 @@ from manager.core.state import View
 from manager.data.restore_points.definitions import find_definition_of, list_files, read_variables
 from manager.data.restore_points.places import locate
 from manager.data.restore_points.recording import adopt_restore_points
+from manager.data.restore_points.removal import return_per_node_data
 from manager.data.risks.data_dependencies import find_dependencies
 from manager.releases import removals, rollbacks
 from manager.releases.git.sources import pause_after_rollback
@@ -48,6 +49,9 @@ def restore(tx: Transaction, factory: ObjectFactory, code: RestoredCode, access:
             data = view.by_name(Volume, left.get(volume.spec.name, ""))
             backups = replace(volume.backups, series=data.original_series) if data else volume.backups
             tx.put(replace(volume, spec=removed.spec, owner=removed.owner, backups=backups))
+    for name in {spec.name for spec in content.volumes} - left.keys():
+        if removal and view.by_name(Volume, name) is None:
+            return_per_node_data(tx, stack, name, removal.at)
     adopt_restore_points(tx, stack, definition.removed_at)
     response = rollbacks.restore(tx, factory, definition.revision, code, access)
     return pause_after_rollback(tx, stack, response) if undoes_release else response

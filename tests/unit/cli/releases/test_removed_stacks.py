@@ -3,13 +3,23 @@
 import re
 import shlex
 import time
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
+from functools import partial
+from pathlib import Path
 from unittest.mock import AsyncMock
 
 import pytest
 
+from manager.data.restore_points.remover import VolumeRemover, _record_done
 from manager.images.plan import collect_request, needed_images
+from manager.mounts.removed_volumes import awaits_removal
+from node_agent.interfaces import Paths
+from node_agent.task_storage.storage import Storage
+from node_agent.volumes.store import LocalVolume
+from pyswarm.api.node_commands import GiveUpVolume
 from pyswarm.client import Client
+from pyswarm.errors import Unavailable
 from pyswarm.objects import DefinitionFile, GitSettings, GitSource, StackVariables, Volume
 from pyswarm.rules.volumes.kept_data import without_kept
 from tests.unit.restore_points import list_restored, read_image, release, restore, run
@@ -153,6 +163,42 @@ def test_a_volume_that_comes_back_continues_its_backups(shop):
         shop.note(node, removed_volumes=())
     restore(shop, "stack restore shop")
     assert shop.objects(lambda view: view.by_name(Volume, "shop_data")).backups.series == data.id
+
+
+@pytest.mark.parametrize("is_renamed", [False, True])
+def test_each_node_gets_its_own_data_back(swarm, project, monkeypatch, tmp_path, is_renamed):
+    monkeypatch.setattr(VolumeRemover, "_ask", AsyncMock(side_effect=Unavailable("the test plays the node")))
+    agent = service(1, volumes=["own:/data"], deploy={"mode": "global"})
+    write(project, {"agent": agent}, name="blog", volumes={"own": {}})
+    run(swarm, "deploy")
+    node = swarm.objects(lambda view: next(iter(view.nodes())))
+    uses = Storage(Paths(state=tmp_path / "state", run=tmp_path / "run"), node).uses
+    file = Path(uses.create(LocalVolume(name="blog_own")).mountpoint, "file")
+    file.write_text("certificates")
+
+    def work_off():
+        for each in swarm.objects(lambda view: view.node(node.id)).removed_volumes:
+            assert each.volume_id, "a node refuses the command without it"
+            name, labels = each.kept_as.name, each.kept_as.labels
+            times = {"removed_at": each.at, "sent_at": each.at}
+            uses.give_up(
+                GiveUpVolume(name=each.name, volume_id=each.volume_id, kept_as=name, labels=labels, **times),
+                each.at,
+            )
+            kept = uses.kept.find(name) and {"name": name, "labels": labels, "at": each.at}
+            swarm._call(partial(_record_done, node_id=node.id, done=[(each, kept)]))
+
+    run(swarm, "stack rm -v blog")
+    if is_renamed:
+        work_off()
+    with ThreadPoolExecutor() as pool:
+        restoring = pool.submit(run, swarm, "stack restore blog")
+        swarm.wait_for(lambda view: view.by_name(Volume, "blog_own"))
+        assert swarm.objects(lambda view: awaits_removal(view, "blog_own", node.id))
+        work_off()
+        restoring.result()
+    assert file.read_text() == "certificates" and not uses.kept.list()
+    assert swarm.objects(lambda view: [volume.spec.name for volume in view.volumes()]) == ["blog_own"]
 
 
 def test_only_the_stacks_own_volumes_are_removed(shop):
