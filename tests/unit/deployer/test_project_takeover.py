@@ -19,6 +19,7 @@ from pyswarm.objects.anonymous_volumes import ANONYMOUS, OWNER_SERVICE_LABEL, mo
 from pyswarm.operations.backups.unsaved_data import unsaved_data
 from pyswarm.rules.tasks.states import fits_nowhere, live
 from pyswarm.rules.tasks.states import running as is_running
+from pyswarm.rules.volumes.kept_data import is_kept
 from pyswarm.rules.volumes.project_volumes import project_volumes
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
@@ -124,7 +125,7 @@ def test_a_recorded_volume_is_in_use_by_its_project_and_goes_with_it(swarm, proj
         swarm._call(lambda tx, n=number, v=volume: tx.put(Volume(id=str(n) * 25, spec=v.spec, node_id=NODE1)))
     assert swarm.objects(lambda view: [query.in_use(v, view) for v in view.volumes()]) == [True, True]
     swarm("compose", "-p", "blog", "down", "-v")
-    assert swarm.objects(lambda view: list(view.volumes())) == []
+    assert swarm.objects(lambda view: list(map(is_kept, view.volumes()))) == [True, True]
 
 
 def test_a_project_whose_volume_was_restored_elsewhere_is_told_how_to_follow(swarm, project):

@@ -11,13 +11,14 @@ async def test_missing_controllers_stay_in_the_description(tmp_path, monkeypatch
     monkeypatch.setattr(description_monitor, "MACHINE_PERIOD", 0.01)
     monkeypatch.setattr(description_monitor, "with_trust", lambda description, config: description)
     (tmp_path / "volumes").mkdir()
-    unused = ("connection", "runtime", "storage", "network", "health", "reserve", "power", "clock")
+    unused = ("connection", "runtime", "network", "health", "reserve", "power", "clock")
     monitor = description_monitor.DescriptionMonitor(
         NodeDescription(missing_controllers=("memory",)),
         settings=Mock(current=Mock(generic_resources=(), engine_labels={})),
         paths=Mock(state=tmp_path),
         data_disks=Mock(),
         stalls=Mock(findings=()),
+        storage=Mock(uses=Mock(kept=Mock(findings=()))),
         **dict.fromkeys(unused, Mock()),
     )
     await monitor._stored.refresh()

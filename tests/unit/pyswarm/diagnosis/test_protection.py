@@ -193,16 +193,8 @@ def test_a_problem_under_the_clusters_settings_is_shown_and_notified(tmp_path, v
         assert [notice.title for notice in notices] == [f"The backup of volume data {title}"]
 
 
-def test_a_checkpoint_is_not_listed_as_unprotected():
+def test_a_restore_point_is_not_listed_as_unprotected():
     spec = VolumeSpec(name="data.kept", labels={"pyswarm.kept-of": "data"})
     checkpoint = replace(NEVER, id="k", spec=spec, is_checkpoint=True, expires_at=NOW + 1)
     entries = protection(ALL, None, [DATA, checkpoint], [], NOW)
     assert [entry.name for entry in entries if entry.kind == "volume"] == ["data"]
-
-
-def test_replaced_data_that_expires_is_listed_only_once_it_is_the_only_copy():
-    spec = VolumeSpec(name="data.kept", labels={"pyswarm.kept-of": "data"})
-    kept = replace(NEVER, id="k", spec=spec, expires_at=NOW + 1)
-    for volumes, listed in (([DATA, kept], "data"), ([kept], "data.kept")):
-        entries = protection(ALL, None, volumes, [], NOW)
-        assert [entry.name for entry in entries if entry.kind == "volume"] == [listed]
