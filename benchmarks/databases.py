@@ -164,8 +164,7 @@ class Database:
         measured = self._measure_command("database", "upgrade", "db")
         self._check_new_server("db")
         self._cluster.cli("database", "upgrade", "--revert", "bench_db")
-        kept = [name for name in self._cluster.cli("volume", "ls", "--quiet").split() if ".kept-" in name]
-        self._cluster.cli("volume", "rm", "--force", *kept)
+        self._cluster.cli("volume", "purge", "--all", "--force")
         run_in(
             self._cluster, "db", "pg_dumpall > /dev/null"
         )  # the copied files are then cached like the first ones

@@ -153,8 +153,7 @@ class Database:
         assert self._sql(COUNT) == rows
         self._await_base()
         self._sql("DELETE FROM pgbench_history")
-        kept = [name for name in self._cluster.cli("volume", "ls", "--quiet").split() if ".kept-" in name]
-        self._cluster.cli("volume", "rm", "--force", *kept)
+        self._cluster.cli("volume", "purge", "--all", "--force")
         return {"restore": seconds}
 
     def _restore_by_hand(self, base: str, target: str, rows: str) -> Measurements:

@@ -3,12 +3,16 @@
 import os
 import subprocess
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 import docker
 import pytest
 
+from pyswarm.client import Client
+from pyswarm.errors import NotFound
+from pyswarm.rules.volumes.kept_data import is_kept
 from tests.compose.differ import oracle
 from tests.e2e.cluster import Cluster, busybox_context
 
@@ -45,11 +49,20 @@ def session_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluste
 @pytest.fixture(scope="module")
 def shared(session_cluster: Cluster) -> Iterator[Cluster]:
     """A cluster that tests share. Each test removes the services that it created. A module's images are removed after
-    the module, because an image that already exists would not be built again."""
+    the module, because an image that already exists would not be built again. So are its restore points."""
     before = _images(session_cluster)
     yield session_cluster
+    session_cluster.ask(_purge)
     if made := _images(session_cluster) - before:
         session_cluster.cli("image", "rm", "--force", *sorted(made))
+
+
+async def _purge(client: Client) -> None:
+    for stack in {point.stack for point in (await client.restore_points("")).restore_points}:
+        await client.purge_stack(stack)
+    for kept in filter(is_kept, await client.volumes()):
+        with suppress(NotFound):
+            await client.remove("volume", kept.id, for_good=True)
 
 
 def _images(cluster: Cluster) -> set[str]:

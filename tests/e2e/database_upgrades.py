@@ -92,6 +92,10 @@ class Project:
     def volumes(self) -> list[str]:
         return [name for name in self.cluster.cli("volume", "ls", "-q").split() if name.startswith(self.name)]
 
+    def count_restore_points(self) -> int:
+        volumes = self.cluster.cli("volume", "backups", "--format", "{{.Volume}}").split()
+        return sum(name.startswith(self.name) for name in volumes)
+
     def wait_until_tidy(self) -> None:
         def is_tidy() -> bool:
             services = self.cluster.cli("service", "ls", "--format", "{{.Name}}").split()
@@ -110,6 +114,7 @@ class Project:
     def remove(self) -> None:
         self.cluster.cli("stack", "rm", self.name, ok=False)
         self.cluster.cli("volume", "rm", "--force", *self.volumes(), ok=False)
+        self.cluster.cli("volume", "purge", "--force", "--stack", self.name, ok=False)
 
 
 class Shop(Project):

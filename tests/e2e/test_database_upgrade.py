@@ -121,7 +121,7 @@ def test_an_upgrade_keeps_everything_and_can_be_reverted(make_shop):
     assert (
         shop.sql("SELECT current_setting('server_version_num')::int / 10000, to_regclass('later')") == "16|"
     )
-    assert len([name for name in shop.volumes() if ".kept-" in name]) == 2
+    assert shop.count_restore_points() == 2
     shop.db["image"] = "postgres:16"
     shop.assert_deploy_changes_nothing()
     assert "no upgrade to revert" in shop.fail(*UPGRADE, "--revert")
@@ -332,7 +332,7 @@ def test_after_a_fault_at_any_step_a_whole_database_serves(make_shop):
     cut_power(shop.cluster, shop.upgrade_until("copying database"))
     shop.assert_serves(16)
     shop.wait_until_tidy()
-    assert not [name for name in shop.volumes() if ".kept-" in name]
+    assert shop.count_restore_points() == 0
 
     client = shop.upgrade_until("switching")
     until(lambda: shop.cluster.service("faults_db").last_upgrade, "the switch has begun")

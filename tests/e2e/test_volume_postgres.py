@@ -28,4 +28,5 @@ def test_a_postgres_outlives_its_node(swarm: LabCluster, tmp_path: Path) -> None
     with trial.under_load():
         print(trial.play("drained"))
         print(trial.play("cut off"))
-    until(lambda: "pg_data.kept-" in swarm.cli("volume", "ls", "-q"), "the lost node's last writes are kept")
+    causes = ("volume", "backups", "--format", "{{.Cause}}", "pg_data")
+    until(lambda: "failover" in swarm.cli(*causes).split(), "the lost node's last writes are kept")

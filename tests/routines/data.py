@@ -66,7 +66,7 @@ def back_up(team: Team) -> None:
     team.follow("Make a backup", {"/mnt/backups": str(team.lab.site.share)})
     rows = team.run("pyswarm backup --status").splitlines()
     # The volume that keeps a database's data from before its upgrade is not backed up.
-    assert [row for row in rows if "not protected" in row and ".kept-" not in row] == []
+    assert [row for row in rows if "not protected" in row] == []
 
 
 def restore(project: Project) -> None:

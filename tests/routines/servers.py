@@ -180,7 +180,8 @@ def move_to_bigger_server(team: Team) -> None:
     team.may_restart_services_on(old)
     team.may_warn(OTHER_MANAGER, "quorum, because there are only two")
     promote, drain, leave, remove = team.commands("Move to a bigger server", {"server1": old, "server2": new})
-    team.run("pyswarm volume prune --all --force")  # unused volumes, such as kept ones, would stay behind
+    team.run("pyswarm volume prune --all --force")  # unused volumes and restore points would stay behind
+    team.run("pyswarm volume purge --all --force")
     team.run(promote)
     team.run(drain)
     lab.servers.remove(old)
