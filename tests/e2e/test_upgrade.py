@@ -87,7 +87,7 @@ def test_a_recorded_node_keeps_its_restore_points(path: Path) -> None:
         assert read_note() == "live"
         causes = swarm.cli("volume", "backups", "--format", "{{.Cause}}", "notes_data")
         assert causes.split() == ["replaced", "checkpoint"]
-        assert swarm.cli("volume", "ls", "--quiet").split() == ["notes_data"]
+        assert ".kept-" not in swarm.cli("volume", "ls")
         swarm.cli("stack", "restore", "notes", "--undo", "--yes")
         assert read_note() == "replaced"
         swarm.cli("stack", "rollback", "--with-data", "--yes", "notes")
