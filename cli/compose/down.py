@@ -2,6 +2,7 @@
 
 import click
 
+from cli import pruning
 from cli.app import frees_space, warn
 from cli.compose.scope import ComposeCommand, in_project, remove_orphans_option, removes_orphans
 from cli.compose_files import settings
@@ -53,7 +54,9 @@ async def down(
     )
     if not names and not select_removed(scope.observed, options):
         warn(f"no containers of project {scope.name} found")
+    removable = await scope.client.volumes(scope.label) if volumes and not names else ()
     await take_down(scope, options)
+    await pruning.show_undo(scope.client, {volume.spec.name for volume in removable})
 
 
 @click.command(cls=ComposeCommand)

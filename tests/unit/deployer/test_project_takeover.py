@@ -124,7 +124,10 @@ def test_a_recorded_volume_is_in_use_by_its_project_and_goes_with_it(swarm, proj
     for number, volume in enumerate(project_volumes(spec, 1)):
         swarm._call(lambda tx, n=number, v=volume: tx.put(Volume(id=str(n) * 25, spec=v.spec, node_id=NODE1)))
     assert swarm.objects(lambda view: [query.in_use(v, view) for v in view.volumes()]) == [True, True]
-    swarm("compose", "-p", "blog", "down", "-v")
+    assert (
+        "`pyswarm volume restore VOLUME` brings it back"
+        in swarm("compose", "-p", "blog", "down", "-v").stderr
+    )
     assert swarm.objects(lambda view: list(map(is_kept, view.volumes()))) == [True, True]
 
 
