@@ -97,7 +97,7 @@ PROBES = (
 ADMIN_SEES = {
     "RPCS": "zebra_web zebra_secret zebra-label zebra-environment zebra_web-log zebra-dns zebra-build zebra-repository"
     " zebra--zebra-preview_web try-zebra zebra-branch zebra-obstacle",
-    "VERBS": "zebra_data zebra_unrecorded zebra-unscripted",
+    "VERBS": "zebra_data zebra_unrecorded",
     "ENGINE": "zebra_web zebra_net zebra_data zebra_config zebra-environment zebra-image",
     "WEB": "zebra_web zebra_data zebra_web-log zebra-build zebra-repository",
 }
