@@ -5,7 +5,7 @@ import shutil
 import subprocess
 import tempfile
 import threading
-from contextlib import ExitStack
+from contextlib import ExitStack, nullcontext
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -309,7 +309,9 @@ def test_a_volume_on_a_disk_of_its_own_gets_no_new_data_beside_it(machine, is_li
             raise NotFound(name)
         return data
 
-    handlers = PathCommands(SimpleNamespace(data=find), machine.guard, None).handlers()
+    handlers = PathCommands(
+        SimpleNamespace(data=find), machine.guard, SimpleNamespace(reading=nullcontext)
+    ).handlers()
     seed = handlers[SeedVolume]
     assert "bind mount of that" in asyncio.run(handlers[FindSwapObstacle](FindSwapObstacle(name="db"), None))
     with pytest.raises(Invalid, match="bind mount of that place"):

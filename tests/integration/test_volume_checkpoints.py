@@ -9,7 +9,7 @@ import pytest
 
 from node_agent.volumes import checkpoints, disk
 from node_agent.volumes.store import LocalVolume, VolumeStore
-from pyswarm.docker.labels import KEPT_OF
+from pyswarm.docker.labels import KEPT_CAUSE, KEPT_OF
 from pyswarm.errors import Invalid, NoSpace
 
 pytestmark = pytest.mark.root
@@ -40,7 +40,7 @@ async def test_the_copy_has_the_state_of_the_freeze_and_is_independent(store, tm
     copy = store.data("data.kept-1")
     assert (copy / "table").read_bytes() == b"before" + table.read_bytes()[6:]
     assert (copy.stat().st_uid, copy.stat().st_mode & 0o777) == (999, 0o750)
-    assert store.get("data.kept-1").labels == {KEPT_OF: "data"}
+    assert store.get("data.kept-1").labels == {KEPT_OF: "data", KEPT_CAUSE: "checkpoint"}
     assert sorted(path.name for path in tmp_path.iterdir()) == ["data", "data.kept-1"]
 
 

@@ -139,7 +139,7 @@ class SilentManager:
         await asyncio.sleep(self.TIMEOUT)
         raise Unreachable("no answer")
 
-    revisions = git_sources = time_out
+    revisions = git_source = time_out
 
     async def events(self, filters, snapshot):
         yield await self.time_out()

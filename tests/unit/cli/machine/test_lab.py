@@ -111,7 +111,7 @@ def test_a_machine_that_is_set_up_by_hand_keeps_its_own_cgroup(command, monkeypa
 @pytest.mark.parametrize("separator", [[], ["--"]])
 def test_exec_takes_a_separator_before_the_command(separator, monkeypatch) -> None:
     executed = []
-    monkeypatch.setattr(commands, "_load", lambda name, directory: LAB)
+    monkeypatch.setattr(commands.Lab, "load", lambda name, directory: LAB)
     monkeypatch.setattr(os, "execvpe", lambda program, argv, environment: executed.append(argv))
     CliRunner().invoke(commands.exec_command, ["m1", *separator, "ls", "--", "-x"], catch_exceptions=False)
     assert executed == [LAB.machine("m1").argv(["ls", "--", "-x"])]
