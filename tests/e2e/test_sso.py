@@ -325,7 +325,7 @@ def test_a_person_signs_in_at_a_provider(
         button.click()
         provider.sign_in(page)
         expect(page.get_by_title(f"Signed in as {user} (operator)")).to_be_visible()
-        assert page.url == f"https://{UI}/stacks"
+        expect(page).to_have_url(f"https://{UI}/stacks")
 
 
 @contextmanager

@@ -164,7 +164,7 @@ def test_a_stack_is_removed_and_keeps_its_volumes(manager, page):
     expect(page.get_by_role("group", name="Kept")).to_contain_text("Volume shop_data")
     page.get_by_role("dialog").get_by_role("button", name="Remove").click()
     expect(page.get_by_text("Removing shop.")).to_be_visible()
-    assert page.url.endswith("/stacks")
+    expect(page).to_have_url(re.compile("/stacks$"))
     services = manager.objects(lambda view: [s for s in view.services() if s.spec.name.startswith("shop_")])
     assert all(each.pending_delete for each in services)
     assert manager.objects(lambda view: [each.spec.name for each in view.volumes()]) == ["shop_data"]
