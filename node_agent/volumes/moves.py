@@ -110,7 +110,7 @@ class VolumeMoves:
         partial_copies = (
             each for each in self._root.glob("*/arriving") if not presence.exists(each.parent / RECEIVED)
         )
-        scratch = ("*/sent/*.work", "*/sent/still", "*/sent/still.tar", ".*.backup")
+        scratch = ("*/sent/*.work", "*/sent/still", "*/sent/still.tar", ".*.backup", ".*.removed")
         for path in [self._memory, *partial_copies, *chain.from_iterable(map(self._root.glob, scratch))]:
             remove_tree(path)
 

@@ -53,7 +53,7 @@ from node_agent.volumes.programs import jailed, wait_for_success
 from node_agent.volumes.store import LocalVolume, VolumeStore, empty_directory, tree_size
 from pyswarm.api import node_commands as ask
 from pyswarm.api.node_commands import BuildImage
-from pyswarm.errors import Invalid, NotFound, PyswarmError
+from pyswarm.errors import Fatal, Invalid, NotFound, PyswarmError
 from pyswarm.host import durable
 from pyswarm.images.access import RegistryAccess
 from pyswarm.plumbing.clock import SystemClock
@@ -407,7 +407,8 @@ async def test_keeping_measuring_and_deleting_a_volume(node: Node) -> None:
             (name,) = kept.names()
             node.store.rename(name, LocalVolume(name="data"), keeping=())
         kept.keep("data", "discarded")
-        kept.make_room(1 << 60)
+        with suppress(Fatal):  # `rm` gives up if the swapper refills a directory
+            kept.make_room(1 << 60)
     assert not kept.names()
 
 

@@ -294,6 +294,14 @@ async def test_a_crash_between_two_volumes_is_finished_by_the_next_agent(tmp_pat
     assert sorted(each.name for each in other.root.iterdir()) == ["data", "wal"]
 
 
+async def test_an_interrupted_deletion_is_finished_by_the_next_agent(tmp_path: Path) -> None:
+    node = Node(tmp_path)
+    node.write(b"old")
+    (node.root / "data").rename(node.root / ".data.removed")
+    await node.moves.recover()
+    assert [each.name for each in node.root.iterdir()] == ["wal"]
+
+
 async def test_a_copy_that_is_repeated_after_a_power_cut_keeps_the_old_data_once(tmp_path: Path) -> None:
     node = Node(tmp_path)
     node.write(b"old")
