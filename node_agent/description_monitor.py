@@ -21,7 +21,6 @@ from node_agent.runtime.oci import Conmon
 from node_agent.task_storage.storage import Storage
 from node_agent.threads import LastRead
 from node_agent.volumes import disk
-from node_agent.volumes.kept import GAVE_WAY
 from pyswarm.errors import PyswarmError
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.objects import Finding, NodeDescription
@@ -109,7 +108,7 @@ class DescriptionMonitor:
         stored = self._stored.value.description
         return replace(
             self._description,
-            findings=(*self._stalls.findings, *self._storage.uses.kept.findings, *self._description.findings),
+            findings=(*self._stalls.findings, *self._description.findings),
             root_ca=stored.root_ca,
             certificate_issuer=stored.certificate_issuer,
             store_roots=stored.store_roots,
@@ -187,18 +186,12 @@ class DescriptionMonitor:
                 await self._health.check_if_due(self._connection.clock_offset)
             with contextlib.suppress(OSError):
                 await self._data_disks.check()
-            if self._stored.overdue or self._has_old_report_of_giving_way():
+            if self._stored.overdue:
                 self.reports.update()
-            found = await asyncio.to_thread(self._health.findings)
+            found = (*self._storage.uses.kept.findings, *await asyncio.to_thread(self._health.findings))
             if set(map(_essence, found)) != set(map(_essence, self._description.findings)):
                 self._description = replace(self._description, findings=found)
                 self.reports.update()
-
-    def _has_old_report_of_giving_way(self) -> bool:
-        reported = self.reports.reported
-        return reported is not None and (GAVE_WAY in reported.findings) != bool(
-            self._storage.uses.kept.findings
-        )
 
 
 def _essence(finding: Finding) -> Finding:
