@@ -8,7 +8,7 @@ import logging
 import math
 import shutil
 from collections import Counter
-from collections.abc import Callable, Generator, Mapping, Sequence
+from collections.abc import Callable, Collection, Generator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
@@ -77,14 +77,14 @@ class KeptVolumes:
         self,
         root: Path,
         clock: Clock,
-        users_of: Callable[[str], Sequence[str]],
+        list_mounted: Callable[[], Collection[str]],
         disk_space: Callable[[Path], tuple[int, int]] = _disk_space,
     ) -> None:
         """`root` is the directory of the node's volumes. `disk_space` returns a disk's size and its free bytes."""
         self._root = root
         self._store = VolumeStore(root)
         self._clock = clock
-        self._users_of = users_of
+        self._list_mounted = list_mounted
         self._disk_space = disk_space
         self._readers = Counter[str]()
         self._read_at: dict[str, float] = {}
@@ -149,7 +149,8 @@ class KeptVolumes:
 
     def _list_dispensable(self) -> Sequence[LocalVolume]:
         """Return the restore points that may give way, in that order."""
-        return in_order_of_giving_way([kept for kept in self.list() if not self._is_needed(kept)])
+        mounted = self._list_mounted()
+        return in_order_of_giving_way([kept for kept in self.list() if not self._is_needed(kept, mounted)])
 
     def sweep(self) -> None:
         """Apply the limit on anonymous volumes, and let restore points give way if the disk is short."""
@@ -168,21 +169,25 @@ class KeptVolumes:
 
         if not (self.names() and lacks(full_disk.wanted_free)):
             return
-        dispensable, last_undos = self._list_dispensable(), select_last_undos(self.list())
-        for kept in dispensable:
-            if kept not in last_undos and lacks(full_disk.wanted_free):
-                self._give_way(kept)
-        for kept in dispensable:
-            if kept in last_undos and lacks(full_disk.reserved_for_services):
-                self._give_way(kept)
+        points = in_order_of_giving_way(self.list())
+        last_undos = select_last_undos(points)
+        others = [kept for kept in points if kept not in last_undos]
+        for candidates, margin in (
+            (others, full_disk.wanted_free),
+            (last_undos, full_disk.reserved_for_services),
+        ):
+            for kept in candidates:
+                # A deletion can take minutes, in which the next restore point may get a reader.
+                if lacks(margin) and not self._is_needed(kept, self._list_mounted()):
+                    self._give_way(kept)
 
-    def _is_needed(self, kept: LocalVolume) -> bool:
+    def _is_needed(self, kept: LocalVolume, mounted: Collection[str]) -> bool:
         name = kept.name
         is_read = (
             self._readers[name] or self._clock.monotonic() < self._read_at.get(name, -math.inf) + RESTORE_TIME
         )
         # One that a task has written to is that task's live data.
-        return bool(is_read or self._users_of(name) or self._store.is_newer_than_record(name, WRITER))
+        return bool(is_read or name in mounted or self._store.is_newer_than_record(name, WRITER))
 
     def _give_way(self, volume: LocalVolume) -> None:
         self._delete(volume)

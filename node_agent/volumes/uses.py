@@ -40,7 +40,7 @@ class VolumeUses:
     def __init__(self, paths: Paths, volumes: VolumeStore, clock: Clock) -> None:
         self._paths = paths
         self._volumes = volumes
-        self.kept = KeptVolumes(paths.state / "volumes", clock, self.users_of)
+        self.kept = KeptVolumes(paths.state / "volumes", clock, self.by_volume)
 
     def list(self) -> Sequence[VolumeUse]:
         """Return all volumes of this node, sorted by name, with the tasks that use them."""

@@ -396,7 +396,7 @@ async def test_backing_up_and_restoring_a_volume(node: Node) -> None:
 
 
 async def test_keeping_measuring_and_deleting_a_volume(node: Node) -> None:
-    kept = KeptVolumes(node.directory / "volumes", SystemClock(), lambda _: ())
+    kept = KeptVolumes(node.directory / "volumes", SystemClock(), set)
     populate(node.data, b"own")
     node.store.note_origin("data", "web.1:/data")
     with node.swapping():

@@ -1,6 +1,6 @@
 """The agent's real code for removals and restore points, over volumes that are rows in memory."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -74,8 +74,8 @@ class MemoryStore:
 
 
 class MemoryKeptVolumes(KeptVolumes):
-    def __init__(self, store: MemoryStore, users_of: Callable[[str], Sequence[str]]) -> None:
-        super().__init__(Path(), VirtualClock(), users_of, self._measure)
+    def __init__(self, store: MemoryStore, list_mounted: Callable[[], Collection[str]]) -> None:
+        super().__init__(Path(), VirtualClock(), list_mounted, self._measure)
         self._store = store
         self._room: int | None = None
 
@@ -96,7 +96,7 @@ class MemoryKeptVolumes(KeptVolumes):
 class MemoryVolumeUses(VolumeUses):
     def __init__(self, store: MemoryStore, is_mounted: Callable[[str], bool]) -> None:
         self._volumes, self._is_mounted = store, is_mounted
-        self.kept = MemoryKeptVolumes(store, self.users_of)
+        self.kept = MemoryKeptVolumes(store, lambda: set(filter(is_mounted, store.records)))
 
     def users_of(self, name: str) -> Sequence[str]:
         return ["a task"] * self._is_mounted(name)

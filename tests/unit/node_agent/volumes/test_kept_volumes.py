@@ -30,7 +30,7 @@ class Disk:
         self.kept = KeptVolumes(
             root,
             clock,
-            lambda name: self.users.get(name, ()),
+            lambda: self.users,
             lambda _: (100, self.free - each * len(self.kept.names())),
         )
 
@@ -88,6 +88,19 @@ def test_the_source_of_a_restore_does_not_give_way_to_its_own_copy(tmp_path):
     assert disk.sweep(NEARLY_FULL) == ["db"], "the copy has yet to be committed"
     disk.time += RESTORE_TIME
     assert disk.sweep(NEARLY_FULL) == []
+
+
+def test_one_that_is_first_read_while_others_give_way_stays(tmp_path, monkeypatch):
+    disk = Disk(tmp_path)
+    _, second = disk.keep("first", "discarded"), disk.keep("second", "discarded")
+    remove = VolumeStore.remove
+
+    def remove_beside_a_reader(store, name):
+        with disk.kept.reading(second):
+            remove(store, name)
+
+    monkeypatch.setattr(VolumeStore, "remove", remove_beside_a_reader)
+    assert disk.sweep(SHORT) == ["second"]
 
 
 def test_one_that_a_task_mounts_or_has_written_never_gives_way(tmp_path):
