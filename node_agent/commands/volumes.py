@@ -13,6 +13,7 @@ from node_agent.task_storage.storage import Storage
 from node_agent.threads import in_thread
 from node_agent.volumes import checkpoints, disk
 from node_agent.volumes.backup import BackupJob, Pace, Retention, backups_of
+from node_agent.volumes.backup_files import BackupFiles
 from node_agent.volumes.copy import TAR
 from node_agent.volumes.freeze import FreezeHooks
 from node_agent.volumes.moves import VolumeMoves
@@ -287,7 +288,7 @@ class VolumeCommands:
         return await self._moves.backups.verify(backups_of(request), request.snapshot)
 
     async def _extract(self, request: ask.ExtractBackup, exchange: Exchange) -> ask.Extracted:
-        return await self._moves.backups.extract(
+        return await BackupFiles(self._moves.backups, self._moves.root.parent / "restic").extract(
             backups_of(request), request.snapshot, request.path, exchange.send, dump=request.dump
         )
 

@@ -12,7 +12,7 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Iter
 from contextlib import AsyncExitStack, aclosing, asynccontextmanager, contextmanager
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
-from pathlib import Path, PurePosixPath
+from pathlib import Path
 from typing import Any
 
 from node_agent.command_exchange import Exchange
@@ -22,7 +22,7 @@ from node_agent.volumes.copy import MIRROR, Freeze, VolumeSender, mirror
 from node_agent.volumes.kept import KeptVolumes
 from node_agent.volumes.programs import shell
 from node_agent.volumes.store import remove_tree
-from pyswarm.api.node_commands import Backup, BackupsPruned, BackupsRequest, Extracted, Transfer, Verified
+from pyswarm.api.node_commands import Backup, BackupsPruned, BackupsRequest, Transfer, Verified
 from pyswarm.docker.time_parsing import parse_rfc3339
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.plumbing.clock import RandomIds
@@ -33,7 +33,6 @@ from pyswarm.restic.repository import (
     forget_arguments,
     prepare_repository,
     run_restic,
-    stream_restic,
 )
 from pyswarm.rules.backups.retention import (
     GENERATION_TAG,
@@ -68,8 +67,6 @@ When a volume is created with the name of an earlier volume that still has backu
 backups get this tag. Otherwise they would become `latest`, although the user may still want to restore the earlier
 volume's data.
 """
-_SEARCHED_BACKUPS = 20
-"""How far back a missing dump is looked for. Each backup takes a run of restic."""
 _CONTENT = r"""
 cd "$1"
 {
@@ -376,69 +373,6 @@ class VolumeBackups:
                     f"backup {backup['id'][:8]} is damaged: it restores different content than the volume had"
                 )
         return {"backup": backup, "size": size}
-
-    async def extract(
-        self,
-        repository: Repository,
-        snapshot: str,
-        path: str,
-        send: Callable[[bytes], Awaitable[None]],
-        *,
-        dump: bool = False,
-    ) -> Extracted:
-        """Pass a file of a backup to `send`, or a directory as a tar archive. Nothing is stored on this node. Raises
-        NotFound if the backup lacks `path`, and Invalid if it is of another kind. With `dump`, it names a service."""
-        if "\0" in path or ".." in path.split("/"):
-            raise Invalid(f"invalid path {path!r}: name a file or directory within the volume, without `..`")
-        backups = await self.list(repository)
-        backup = choose_backup(backups, snapshot, repository.series)
-        inside = str(PurePosixPath("/", DUMPS if dump else MIRROR, path.lstrip("/")))
-        entry = await self._entry(repository, backup["id"], inside)
-        if entry is None:
-            wanted = f"a dump of {path}" if dump else path
-            older = [
-                each
-                for each in backups
-                if each["series"] == backup["series"] and each["time"] < backup["time"]
-            ]
-            if dump and (other := await self._find_newest_with(repository, older, inside)):
-                wanted += f": the last one before it that does is `--snapshot {other['id'][:8]}`"
-            raise NotFound(
-                f"backup {backup['id'][:8]} of volume {repository.volume} does not contain {wanted}"
-            )
-        if entry["type"] not in ("file", "dir"):
-            raise Invalid(f"{path} is a {entry['type']}: name a file, or the directory that contains it")
-        async with aclosing(self._stream(repository, "dump", "--no-lock", backup["id"], inside)) as chunks:
-            async for chunk in chunks:
-                await send(chunk)
-        return {
-            "backup": backup,
-            "directory": entry["type"] == "dir",
-            "mode": entry.get("mode", 0) & 0o777,
-            "modified": parse_rfc3339(entry["mtime"]),
-        }
-
-    async def _find_newest_with(
-        self, repository: Repository, backups: Sequence[Backup], path: str
-    ) -> Backup | None:
-        for backup in reversed(backups[-_SEARCHED_BACKUPS:]):
-            if await self._entry(repository, backup["id"], path) is not None:
-                return backup
-        return None
-
-    async def _entry(self, repository: Repository, id: str, path: str) -> Mapping[str, Any] | None:
-        """Return restic's JSON for a path. restic goes on to list a directory's entries, which may be millions."""
-        rest = b""
-        async with aclosing(self._stream(repository, "ls", "--no-lock", "--json", id, path)) as chunks:
-            async for chunk in chunks:
-                *lines, rest = (rest + chunk).split(b"\n")
-                for entry in map(json.loads, lines):
-                    if entry.get("path") == path:
-                        return entry
-        return None
-
-    def _stream(self, repository: Repository, *arguments: str) -> AsyncGenerator[bytes]:
-        return stream_restic(repository, self._root.parent / "restic", *arguments)
 
     @asynccontextmanager
     async def _restored(

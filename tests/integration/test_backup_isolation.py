@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from node_agent.volumes.backup import BackupJob, VolumeBackups
+from node_agent.volumes.backup_files import BackupFiles
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.restic.repository import Repository, run_restic
 
@@ -32,7 +33,7 @@ async def test_a_backup_reaches_neither_the_node_nor_another_stack(tmp_path: Pat
     namesake = replace(original, stack="shop", series="b")
     assert not await backups.list(namesake)
     with pytest.raises(NotFound):
-        await backups.extract(namesake, snapshot, "etc/rows", None)
+        await BackupFiles(backups, tmp_path / "restic").extract(namesake, snapshot, "etc/rows", None)
     with pytest.raises(NotFound):
         await backups.load(namesake, snapshot, tmp_path / "back")
 

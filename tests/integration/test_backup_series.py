@@ -12,6 +12,7 @@ import pytest
 
 from manager.data.state_backups import destination
 from node_agent.volumes.backup import BackupJob, VolumeBackups
+from node_agent.volumes.backup_files import BackupFiles
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.host.nodeconfig import SEAL_KEY
 from pyswarm.restic.repository import Repository, run_restic
@@ -93,7 +94,7 @@ async def test_files_and_directories_are_read_from_a_backup(tmp_path: Path) -> N
         async def send(chunk: bytes) -> None:
             output.write(chunk)
 
-        done = await backups.extract(repository, "latest", path, send)
+        done = await BackupFiles(backups, tmp_path / "restic").extract(repository, "latest", path, send)
         output.seek(0)
         return done, output
 
