@@ -432,8 +432,9 @@ async def _until_stalled(pid: int, meter: Meter | None = None) -> None:
 
 
 async def _interrupt(process: asyncio.subprocess.Process) -> None:
-    """Give restic time to remove its lock before it is killed."""
+    """Give restic time to remove its lock, and then kill it. In 0.17 and 0.18, an interrupted `check` may hang."""
     with suppress(ProcessLookupError):
         if process.returncode is None:
             process.send_signal(signal.SIGINT)
-            await within(_GRACE, process.wait())
+            if not await within(_GRACE, process.wait()):
+                process.kill()

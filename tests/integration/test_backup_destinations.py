@@ -133,3 +133,12 @@ async def test_a_file_that_comes_back_survives_pruning_and_is_read_again(server,
     await backups.verify(job.repository, snapshot)
     server.objects, server.append_only = dict(returned), True
     await read_snapshot(job.repository, snapshot)
+
+
+async def test_a_check_that_ignores_the_interrupt_is_killed(repository, tmp_path, monkeypatch):
+    (tmp_path / "restic").write_text("#!/bin/sh\ntrap '' INT\necho check snapshots\nexec sleep 900\n")
+    (tmp_path / "restic").chmod(0o755)
+    monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
+    monkeypatch.setattr("pyswarm.restic.repository._GRACE", 0.01)
+    async with asyncio.timeout(10):
+        await repair_index(repository)
