@@ -2,8 +2,10 @@
 
 It lists a few directories, reads the first bytes of a few files, and writes nothing."""
 
+import heapq
 import os
 import posixpath
+from collections import Counter
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace
@@ -21,10 +23,12 @@ from pyswarm.objects import DatabaseFiles
 from pyswarm.rules.data import engines
 from pyswarm.rules.data.engines import Engine, VersionMark
 
-MAX_DEPTH = 2
-"""The image of PostgreSQL 18 keeps its files in `18/docker`."""
-MAX_DIRECTORIES, MAX_NAMES, MAX_SQLITE_FILES = 32, 2000, 8
-"""Limits that keep the search cheap in a large directory of uploads."""
+MAX_SERVER_DEPTH = 2
+"""The image of PostgreSQL 18 keeps its files in `18/docker`. Deeper ones are more likely backups."""
+MAX_DIRECTORIES, MAX_NAMES, MAX_HEADERS = 128, 2000, 16
+"""Limits that keep the search cheap in a large directory of uploads. The last two are for each directory."""
+_NO_DATABASES = ("thumbs.db", ".rdb", ".aof")
+"""Windows leaves the first among pictures. Redis's files count only where its server keeps them."""
 _HEAD_SIZE = 16 * 1024
 _SQLITE_MAGIC = b"SQLite format 3\0"
 _SQLITE_VERSION = slice(96, 100)
@@ -47,11 +51,19 @@ def _inspect_pinned(root: Path) -> Finding:
     if presence.is_file(root):
         with confined.open_regular(root) as file:
             head = file.read(_HEAD_SIZE)
-        return Finding(bool(head), _sqlite_from(head))
+        return Finding(bool(head), _recognize_file(root.readlink().name, head))
     if not presence.is_directory(root) or not holds_files(root):
         return Finding()
     # After an upgrade in place, the older version's files lie beside those in use.
-    return Finding(True, max(_find_databases(root), key=_precedence, default=None))
+    return Finding(True, max((files for files, _ in _find_databases(root)), key=_precedence, default=None))
+
+
+def list_sqlite_files(root: Path) -> list[str]:
+    """Return the SQLite databases below a pinned path, or "" for the path itself."""
+    if presence.is_file(root):
+        database = _inspect_pinned(root).database
+        return [""] if database and database.engine == engines.SQLITE.name else []
+    return [file for files, file in _find_databases(root) if files.engine == engines.SQLITE.name]
 
 
 def holds_files(directory: Path) -> bool:
@@ -79,21 +91,37 @@ def _precedence(database: DatabaseFiles) -> tuple[bool, tuple[int, ...]]:
     return engines.is_server(database), engines.version_numbers(database.version)
 
 
-def _find_databases(root: Path) -> Iterator[DatabaseFiles]:
-    pending = [("", 0)]
-    for path, depth in islice(pending, MAX_DIRECTORIES):
-        if server := _recognize_server(root, path):
-            yield server
+def _find_databases(root: Path) -> Iterator[tuple[DatabaseFiles, str]]:
+    """Yield each database with its file, or a server's with its directory.
+
+    Directories with few siblings on their way come first, so a wide tree of uploads does not hide a deep database."""
+    pending = [(1, 0, "")]
+    for _ in range(MAX_DIRECTORIES):
+        if not pending:
+            return
+        breadth, depth, path = heapq.heappop(pending)
+        if depth <= MAX_SERVER_DEPTH and (server := _recognize_server(root, path)):
+            yield server, path
             continue
         entries = sorted(_list(root, path))
-        files = [posixpath.join(path, entry.name) for entry in entries if not entry.is_directory]
-        for file in [file for file in files if file.endswith(engines.SQLITE_SUFFIXES)][:MAX_SQLITE_FILES]:
-            if database := _sqlite_from(_read_head(root, file)):
-                yield replace(database, path=path)
-        if depth < MAX_DEPTH:
-            pending += [
-                (posixpath.join(path, entry.name), depth + 1) for entry in entries if entry.is_directory
-            ]
+        for name in _likely_databases([entry.name for entry in entries if not entry.is_directory]):
+            file = posixpath.join(path, name)
+            if database := _recognize_file(name, _read_head(root, file, _SQLITE_VERSION.stop)):
+                yield replace(database, path=path), file
+        directories = [posixpath.join(path, entry.name) for entry in entries if entry.is_directory]
+        for directory in directories[:MAX_DIRECTORIES]:
+            heapq.heappush(pending, (breadth * len(directories), depth + 1, directory))
+
+
+def _likely_databases(names: list[str]) -> list[str]:
+    """Return the files whose headers are worth reading: those named like databases, then those of the rarest types."""
+    types = Counter(posixpath.splitext(name)[1] for name in names)
+    ranked = sorted(names, key=lambda name: (not _is_database_name(name), types[posixpath.splitext(name)[1]]))
+    return ranked[:MAX_HEADERS]
+
+
+def _is_database_name(name: str) -> bool:
+    return name.lower().endswith(engines.DATABASE_SUFFIXES) and not name.lower().endswith(_NO_DATABASES)
 
 
 def _recognize_server(root: Path, path: str) -> DatabaseFiles | None:
@@ -126,9 +154,9 @@ def _read_mark(directory: Path, mark: VersionMark) -> list[str]:
     return mark.read(_read_head(directory, posixpath.join(parent, name)))
 
 
-def _sqlite_from(head: bytes) -> DatabaseFiles | None:
+def _recognize_file(name: str, head: bytes) -> DatabaseFiles | None:
     if not head.startswith(_SQLITE_MAGIC):
-        return None
+        return DatabaseFiles(engine=engines.EMBEDDED.name) if head and _is_database_name(name) else None
     number = int.from_bytes(head[_SQLITE_VERSION])
     version = f"{number // 1_000_000}.{number // 1000 % 1000}.{number % 1000}"
     return DatabaseFiles(engine=engines.SQLITE.name, version=version)
@@ -151,10 +179,10 @@ def _list(root: Path, path: str) -> list[_Entry]:
             ]
 
 
-def _read_head(root: Path, path: str) -> bytes:
+def _read_head(root: Path, path: str, size: int = _HEAD_SIZE) -> bytes:
     """Return the first bytes of a regular file, and none for anything else."""
     with suppress(OSError), confined.pinned(root, path) as pinned:
         if pinned is not None:
             with confined.open_regular(pinned) as file:
-                return file.read(_HEAD_SIZE)
+                return file.read(size)
     return b""

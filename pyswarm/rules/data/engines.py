@@ -79,7 +79,7 @@ REDIS = Engine(
     name="redis",
     title="Redis",
     port=6379,
-    programs=("redis-server",),
+    programs=("redis-server", "keydb-server"),
     files=("appendonlydir",),
     top_files=("dump.rdb", "appendonly.aof"),
     marks=(
@@ -100,6 +100,8 @@ VALKEY = Engine(
 )
 SQLITE = Engine(name="sqlite", title="SQLite")
 """A library, not a server: its files belong to an app, have any name, and stay readable by every version."""
+EMBEDDED = Engine(name="embedded", title="an embedded database")
+"""Any other library's files, known only by one of the `DATABASE_SUFFIXES`."""
 
 ENGINES = (
     POSTGRESQL,
@@ -112,21 +114,21 @@ ENGINES = (
     Engine(name="elasticsearch", title="Elasticsearch", port=9200, files=("node.lock",)),
     Engine(name="minio", title="MinIO", files=(".minio.sys",)),
     Engine(name="rabbitmq", title="RabbitMQ", files=("mnesia",)),
-    Engine(name="sqlserver", title="SQL Server", port=1433),
+    Engine(name="sqlserver", title="SQL Server", port=1433, files=("master.mdf",)),
     Engine(name="oracle", title="Oracle Database", port=1521),
     Engine(name="etcd", title="etcd", port=2379),
-    Engine(name="couchdb", title="CouchDB", port=5984),
+    Engine(name="couchdb", title="CouchDB", port=5984, files=("_dbs.couch",)),
     Engine(name="pgbouncer", title="PgBouncer", port=6432),
-    Engine(name="neo4j", title="Neo4j", port=7687),
-    Engine(name="influxdb", title="InfluxDB", port=8086),
+    Engine(name="neo4j", title="Neo4j", port=7687, files=("neostore",)),
+    Engine(name="influxdb", title="InfluxDB", port=8086, files=("influxd.bolt",)),
     Engine(name="cassandra", title="Cassandra", port=9042),
     Engine(name="memcached", title="Memcached", port=11211),
-    Engine(name="cockroachdb", title="CockroachDB", port=26257),
+    Engine(name="cockroachdb", title="CockroachDB", port=26257, files=("cockroach.advertise-addr",)),
+    Engine(name="clickhouse", title="ClickHouse", files=("format_schemas",)),
 )
 """Where several rows have the same files, the first one with a version counts, or else the first."""
-SQLITE_SUFFIXES = (".db", ".db3", ".sqlite", ".sqlite3")
 DATABASE_SUFFIXES = (
-    *SQLITE_SUFFIXES,
+    *(".db", ".db3", ".sqlite", ".sqlite3"),
     *(".duckdb", ".bolt", ".ldb", ".sst", ".rdb", ".aof", ".ibd", ".mdb", ".mdf", ".couch"),
 )
 """The endings of single files that are a database, or part of one."""
@@ -141,7 +143,7 @@ SERVER_PROGRAMS = frozenset(program for engine in ENGINES for program in engine.
 def is_server(database: DatabaseFiles | None) -> bool:
     """Return whether these are a server's files: two processes must not open them, and a new version may convert
     them."""
-    return database is not None and database.engine != SQLITE.name
+    return database is not None and database.engine not in (SQLITE.name, EMBEDDED.name)
 
 
 def describe(database: DatabaseFiles) -> str:

@@ -12,6 +12,7 @@ from pyswarm.objects import DatabaseFiles
 
 REDO_LOG = bytes(16)
 BUILD_INFO = b"\3buildInfo\0....\2version\0\7\0\0\0"
+SQLITE = b"SQLite format 3\0".ljust(96) + (3040001).to_bytes(4)
 HISTORY = b'{"file_format":"1","upgrade_history":[{"version":"8.4.2"},{"version":"8.4.10"}]}'
 
 
@@ -51,7 +52,13 @@ def fill(root, files):
         ({"dump.rdb": b"REDIS0010\xfa\tredis-ver\x067.0.15"}, ("redis", "7.0.15", "")),
         ({"appendonlydir/a.1.base.rdb": b"REDIS0011\xfa\nvalkey-ver\x058.1.0"}, ("valkey", "8.1.0", "")),
         ({"backups/dump.rdb": b"REDIS0010"}, None),
-        ({"notes.db": b"not SQLite"}, None),
+        ({"photos/Thumbs.db": b"pictures", "notes.txt": b"text"}, None),
+        ({"data/mosquitto.db": b"\0mosquitto db"}, ("embedded", "", "data")),
+        ({"queues/common/000002.ldb": b"rows"}, ("embedded", "", "queues/common")),
+        ({"database": SQLITE, "other.duckdb": b"rows"}, ("sqlite", "3.40.1", "")),
+        ({"data/master.mdf": b""}, ("sqlserver", "", "data")),
+        ({"_dbs.couch": b""}, ("couchdb", "", "")),
+        ({"databases/neo4j/neostore": b""}, ("neo4j", "", "databases/neo4j")),
     ],
 )
 def test_a_database_is_recognized(tmp_path, files, expected):
@@ -67,6 +74,19 @@ def test_sqlite_counts_in_a_directory_and_as_the_mounted_file(tmp_path):
     found = {"engine": "sqlite", "version": sqlite3.sqlite_version}
     assert inspect(tmp_path).database == DatabaseFiles(**found, path="app")
     assert inspect(tmp_path / "app/app.sqlite3").database == DatabaseFiles(**found)
+
+
+@pytest.mark.parametrize(
+    "path",
+    [
+        "Library/Application Support/Plex Media Server/Plug-in Support/Databases",
+        "www/freshrss/data/users/ann",
+    ],
+)
+def test_deep_sqlite_is_found_among_many_uploads(tmp_path, path):
+    fill(tmp_path, {f"Albums/{number}/cover.jpg": b"picture" for number in range(200)})
+    fill(tmp_path, {f"{path}/{number}.jpg": b"picture" for number in range(50)} | {f"{path}/store": SQLITE})
+    assert inspect(tmp_path).database == DatabaseFiles(engine="sqlite", version="3.40.1", path=path)
 
 
 def test_only_the_mounted_part_counts(tmp_path):
