@@ -7,6 +7,7 @@ from typing import Literal, cast
 from compose import model
 from pyswarm.docker.labels import BACKUP_LABEL
 from pyswarm.specs import (
+    BACKUP_KEYS,
     POINT_IN_TIME,
     Autoscale,
     BackupSpec,
@@ -303,17 +304,26 @@ def _list_ended(extra: model.PyswarmVolume) -> tuple[str, ...]:
     if extra.backup is not None and not isinstance(extra.backup, bool):
         is_ended["every"] = extra.backup.every == 0
         is_ended["point_in_time"] = extra.backup.point_in_time in (False, 0)
-        is_ended |= {period: count == 0 for period, count in extra.backup.keep.items()}
+        is_ended |= {period: count == 0 for period, count in _keep_counts(extra.backup).items()}
     return tuple(setting for setting, ended in is_ended.items() if ended)
+
+
+def _keep_counts(backup: model.VolumeBackup) -> Mapping[str, int]:
+    return backup.keep if isinstance(backup.keep, dict) else {}
 
 
 def _backup(backup: model.VolumeBackup | bool | None) -> BackupSpec | None:
     if backup is None or isinstance(backup, bool):
         return None
-    keep = {span: str(count) for span, count in backup.keep.items() if count}
+    keep = {span: str(count) for span, count in _keep_counts(backup).items() if count}
     point_in_time = POINT_IN_TIME if backup.point_in_time is True else backup.point_in_time or 0.0
     return BackupSpec(
-        to=backup.to, secret=backup.secret, every=backup.every or 0.0, keep=keep, point_in_time=point_in_time
+        to=backup.to or "",
+        secret=backup.secret or "",
+        every=backup.every or 0.0,
+        keep=keep,
+        point_in_time=point_in_time,
+        inherited=tuple(key for key in BACKUP_KEYS if getattr(backup, key) is None),
     )
 
 

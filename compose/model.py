@@ -49,6 +49,7 @@ from compose.forms import (
     short_or,
 )
 from compose.shapes import (
+    AllOrObj,
     AnyScalarText,
     Bool,
     BoolOrObj,
@@ -62,7 +63,6 @@ from compose.shapes import (
     Microseconds,
     NumberOrObj,
     Obj,
-    Shape,
     Size,
     Text,
 )
@@ -514,18 +514,19 @@ class Pyswarm(Part, extensions=False):
 
 
 class VolumeBackup(Part, extensions=False):
-    to = need(TEXT)
-    """The restic repository: a directory on the node, `sftp:user@host:/path` or `s3:https://host/bucket`."""
-    secret = need(TEXT)
-    """The secret that holds restic's environment variables, such as `RESTIC_PASSWORD`."""
+    to = maybe(TEXT)
+    """The restic repository: a directory on the node, `sftp:user@host:/path` or `s3:https://host/bucket`. Default:
+    the cluster's."""
+    secret = maybe(TEXT)
+    """With `to`: the secret that holds restic's environment variables, such as `RESTIC_PASSWORD`."""
     every = SPAN
-    """The time between backups, at least `1m`; `0s` ends the schedule. Default: backups are made only by
-    `pyswarm volume backup`."""
-    keep: Shape[dict[str, int]] = Obj({span: Int(low=0) for span in KEEP}, extensions=False)
-    """How many backups to keep per period, such as `{daily: 7, weekly: 4}`; `0` ends a period. Default: all."""
+    """The time between backups, at least `1m`; `0s` means only on request. Default: the cluster's."""
+    keep = maybe(AllOrObj(Obj[dict[str, int]]({span: Int(low=0) for span in KEEP}, extensions=False)))
+    """`all`, or how many backups to keep for `last`, `hourly`, `daily`, `weekly`, `monthly` and `yearly`; `0` ends a
+    period. Default: the cluster's."""
     point_in_time = maybe(BOOL_OR_SPAN)
-    """How far back a PostgreSQL in the volume can be restored to any second: `true` for `7d`, or a duration. `false`
-    ends it. Default: `false`."""
+    """How far back a PostgreSQL in the volume can be restored to any second: `true` for `7d`, a duration, or `false`.
+    Default: the cluster's."""
 
 
 class Generated(Part):
@@ -588,7 +589,8 @@ class PyswarmVolume(Part, extensions=False):
     `copies`, to the service's volumes that set no `copies`. `false` ends it. Default: never.
     """
     backup = maybe(BoolOrObj(of(VolumeBackup)))
-    """The volume's own restic destination, `true` for the cluster's, or `false` for no backups. Default: `true`."""
+    """Overrides the cluster's backup settings key by key. `true` for the cluster's alone, or `false` for no
+    backups. Default: `true`."""
 
 
 BIND_MODES = ("files", "data", "copy", "node")

@@ -648,6 +648,15 @@ class NumberOrObj[A, B](Shape[A | B]):
         return (self.inner if isinstance(node.value, dict) else self.number).read(node, path, report)
 
 
+class AllOrObj[B](NumberOrObj[str, B]):
+    """Parses a value that is either the word `all` or a mapping."""
+
+    expected = "all or a mapping"
+
+    def __init__(self, inner: Shape[B]) -> None:
+        super().__init__(Enum("all"), inner)
+
+
 class BoolOrObj[B](NumberOrObj[bool, B]):
     """Parses a value that is either a boolean or a mapping."""
 

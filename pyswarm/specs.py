@@ -903,6 +903,8 @@ COPY_EVERY = 300.0
 
 POINT_IN_TIME = 7 * 86_400.0
 """The seconds of `BackupSpec.point_in_time` if a user turns it on without a duration."""
+BACKUP_KEYS = ("every", "keep", "point_in_time")
+"""The backup settings that a volume can override one by one, besides the destination."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -910,7 +912,8 @@ class BackupSpec(Message):
     """Where restic stores a volume's backups, and how many it keeps."""
 
     to: str
-    """A directory on the node, `sftp:user@host:/path` or `s3:https://host/bucket`."""
+    """A directory on the node, `sftp:user@host:/path` or `s3:https://host/bucket`. A volume leaves this and `secret`
+    empty to use the cluster's destination."""
     secret: str
     """Name of a secret with NAME=value lines for restic, such as RESTIC_PASSWORD and AWS_ACCESS_KEY_ID."""
     every: float = 0.0
@@ -920,6 +923,8 @@ class BackupSpec(Message):
     kept."""
     point_in_time: float = 0.0
     """Seconds for which a PostgreSQL in the volume can be restored to any second; 0 means that its log is not saved."""
+    inherited: tuple[str, ...] = ()
+    """In a volume's settings: those of `every`, `keep` and `point_in_time` that follow the cluster's instead."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -964,6 +969,11 @@ class VolumeSpec(Message):
     """In a deploy: the settings that are turned off explicitly. These are `failover`, `before`, `backup`, and the
     backup's `every`, `point_in_time` and periods of `keep`. The leader keeps those that are only left out, and stores
     no such list."""
+
+    @property
+    def own_destination(self) -> str | None:
+        """The repository that the volume names instead of the cluster's."""
+        return self.backup.to if self.backup and self.backup.to else None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

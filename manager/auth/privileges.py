@@ -11,7 +11,8 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 from pyswarm.plumbing.message import default_of
-from pyswarm.specs import ContainerSpec, Driver, Hook, Mount, PreStartHook, TaskSpec, VolumeSpec
+from pyswarm.rules.volumes.backup_rules import NO_OVERRIDES
+from pyswarm.specs import BackupSpec, ContainerSpec, Driver, Hook, Mount, PreStartHook, TaskSpec, VolumeSpec
 
 HARMLESS = frozenset(
     (
@@ -97,13 +98,22 @@ def of_volume(spec: VolumeSpec, previous: VolumeSpec) -> list[str]:
     restricted too.
     """
     found = of_driver(spec.driver) if spec.driver != previous.driver else []
-    new, old = (each.backup and dataclasses.replace(each.backup, every=0.0) for each in (spec, previous))
     changed = {
-        "backup": new != old,
+        "backup": _is_restricted_change(previous.backup or NO_OVERRIDES, spec.backup or NO_OVERRIDES),
         "before": spec.before != previous.before,
         "after": spec.after != previous.after,
     }
     return [*found, *(name for name, differs in changed.items() if differs)]
+
+
+def _is_restricted_change(old: BackupSpec, new: BackupSpec) -> bool:
+    """Return whether more changes than `every`. Another `keep` or `point_in_time` can delete existing backups."""
+    switched = set(old.inherited).symmetric_difference(new.inherited) - {"every"}
+    if (
+        "point_in_time" in new.inherited
+    ):  # the first deploy of a file from 0.10.0 does this, and it deletes nothing
+        switched.discard("point_in_time")
+    return bool(switched) or dataclasses.replace(new, every=old.every, inherited=old.inherited) != old
 
 
 def of_driver(driver: Driver | None) -> list[str]:

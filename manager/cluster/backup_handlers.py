@@ -27,13 +27,9 @@ from pyswarm.restic.repository import Repository
 from pyswarm.rules import validate
 from pyswarm.rules.backups import rehearsal, secret_file
 from pyswarm.rules.backups.image_rules import final_outcomes
-from pyswarm.rules.volumes.backup_rules import KEEP_ALL, data_location, in_data_repository
+from pyswarm.rules.volumes.backup_rules import DEFAULT_SCHEDULE, KEEP_ALL, data_location, in_data_repository
 from pyswarm.specs import BackupSpec, ClusterSpec, DataBackupSpec, SecretSpec
 from pyswarm.transport.rpc import Peer
-
-DEFAULT_SCHEDULE = DataBackupSpec(
-    every=86_400.0, keep={"last": "5", "daily": "7", "weekly": "4", "monthly": "6"}
-)
 
 
 @dataclass(frozen=True, slots=True)

@@ -49,7 +49,7 @@ def after_restore(volume: Volume, restore: Restore, writer: str) -> VolumeBackup
     related = descends_from(series, restore.series) or descends_from(restore.series, series)
     if backups.is_provisional and not related and not same_writer(series, restore.series):
         series = copy_of(restore.series, writer)
-    destination = volume.spec.backup.to if volume.spec.backup is not None else backups.destination
+    destination = volume.spec.own_destination or backups.destination
     return replace(backups, series=series, provisional_until=0.0, destination=destination)
 
 

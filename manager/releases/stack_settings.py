@@ -17,6 +17,7 @@ from pyswarm.rules.backups.retention import combine_keeps
 from pyswarm.rules.domains.exposure import keep_in_rollback
 from pyswarm.rules.domains.private_domains import describe_kept_preview_guards
 from pyswarm.rules.stacks.outside_changes import merged
+from pyswarm.rules.volumes.backup_rules import backup_settings
 from pyswarm.rules.volumes.group_settings import own_spec
 from pyswarm.specs import ServiceSpec, VolumeSpec
 
@@ -74,11 +75,12 @@ def restored_volumes(
             spec = replace(
                 spec, labels={key: value for key, value in spec.labels.items() if key != BACKUP_LABEL}
             )
-        backup = earlier.backup
-        if backup and present.backup:  # with a shorter retention, the next backup would delete older ones
-            backup = replace(backup, keep=combine_keeps(backup.keep, present.backup.keep))
+        backup, current = earlier.backup, backup_settings(volume, view.settings)
+        # With a shorter retention, the next backup would delete older ones.
+        if backup and present.backup and current and "keep" not in backup.inherited:
+            backup = replace(backup, keep=combine_keeps(backup.keep, current.keep))
         with_backup = replace(spec, backup=backup, before=earlier.before, after=earlier.after)
-        is_usable = backup_secret(view, replace(volume, spec=earlier)) if backup else not present.backup
+        is_usable = not earlier.own_destination or backup_secret(view, replace(volume, spec=earlier))
         if is_usable and (access.everything or not privileges.of_volume(with_backup, present)):
             spec = with_backup
         if spec != present:

@@ -57,12 +57,12 @@ async def save(client: Client, writer: Writer, on_event: OnEvent) -> Sequence[st
         if home is None or home.status.state != NodeState.READY:
             host = home.description.hostname if home is not None else group[0].node_id
             raise Conflict(f"volume {name} cannot be saved: node {host}, which has its data, is unreachable")
-        with_repository = [volume for volume in group if volume.spec.backup is not None]
-        pending = [volume for volume in group if volume.spec.backup is None]
+        with_repository = [volume for volume in group if volume.spec.own_destination]
+        pending = [volume for volume in group if not volume.spec.own_destination]
         if with_repository and pending:
             text = (
                 f"the volumes {_names(with_repository)} and {_names(pending)} are used together but are saved at "
-                "different moments: set `x-pyswarm.backup` on all of them or on none"
+                "different moments: set `x-pyswarm.backup.to` on all of them or on none"
             )
             on_event(Notice(text, "note"))
         if with_repository:

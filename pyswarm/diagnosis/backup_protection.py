@@ -75,7 +75,7 @@ _SET_UP = "`pyswarm backup --to DESTINATION` backs up the state, all volumes and
 _SAVE_BINDS = "Save the data of bind mounts yourself, or move it into volumes"
 _STOP_PRUNING = (
     "For an append-only destination, repeat `pyswarm backup --to` with `--keep all`, "
-    "or remove a volume's own `keep`"
+    "or give the volume `keep: all`"
 )
 _REPAIR = (
     "check the destination with `restic check`, then run `pyswarm backup --now`, which verifies it again"

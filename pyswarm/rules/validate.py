@@ -30,6 +30,7 @@ from pyswarm.rules.services.schedules import parse as parse_schedule
 from pyswarm.rules.tasks.constraints import parse_all
 from pyswarm.specs import (
     AUTOSCALE_METRICS,
+    BACKUP_KEYS,
     ENCRYPTION_MODES,
     JOB_KINDS,
     KEEP,
@@ -186,7 +187,11 @@ def _protection(spec: VolumeSpec) -> Problems:
             f"must be {LEAST_FAILOVER:.0f}s or more, so that an isolated node has time to stop its services",
         )
     if backup is not None:
-        yield from _backup(backup)
+        yield from _backup(backup) if backup.to or backup.secret else _backup_schedule(backup)
+        if any(key not in BACKUP_KEYS or getattr(backup, key) for key in backup.inherited):
+            yield FieldProblem(
+                ("backup", "inherited"), f"can name only unset keys of {', '.join(BACKUP_KEYS)}"
+            )
 
 
 def _backup(backup: BackupSpec) -> Problems:

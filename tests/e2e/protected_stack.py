@@ -19,7 +19,7 @@ volumes:
     x-pyswarm:
       copies: 2
       every: 10s
-      backup: {{to: {repository}, secret: backups, keep: {{last: 2}}}}
+      backup: {{to: {repository}, secret: backups, every: 0s, keep: {{last: 2}}}}
       {more}
   wal: *protected
 """

@@ -22,7 +22,7 @@ services:
     volumes: [data:/data, more:/more, ./settings:/settings:ro]
 volumes:
   data: {{}}
-  more: {{x-pyswarm: {{backup: {{to: {backups}, secret: restic}}}}}}
+  more: {{x-pyswarm: {{backup: {{to: {backups}, secret: restic, every: 0s, keep: all}}}}}}
 """
 
 

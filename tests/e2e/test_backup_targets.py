@@ -17,7 +17,7 @@ services:
     stop_signal: SIGKILL
     volumes: [data:/data]
 volumes:
-  data: {{x-pyswarm: {{backup: {{to: "{to}", secret: {name}}}}}}}
+  data: {{x-pyswarm: {{backup: {{to: "{to}", secret: {name}, every: 0s}}}}}}
 """
 
 

@@ -481,7 +481,10 @@ def test_mongodb_without_any_variable_is_loaded(shared, deploy, tmp_path):
 @pytest.mark.needs("restic")
 def test_each_backup_gets_a_dump_that_loads(shared, deploy, tmp_path):
     shared.cli("secret", "create", "restic", "-", input="RESTIC_PASSWORD=12345")
-    settings = {"backup": {"to": str(tmp_path / "restic"), "secret": "restic"}, "before": "touch /tmp/before"}
+    settings = {
+        "backup": {"to": str(tmp_path / "restic"), "secret": "restic", "every": "0s"},
+        "before": "touch /tmp/before",
+    }
     try:
         shop = deploy("shop", "postgres:16", volume={"x-pyswarm": settings}, **{"x-pyswarm": {"dump": True}})
         shop.wait().query(ROWS)

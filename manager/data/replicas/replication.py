@@ -184,7 +184,11 @@ def _backup_time(view: View, volume: Volume, now: float) -> float:
         return now + STARTUP_POLL
     if is_untried(volume) and has_data(volume) and not (view.cluster and withholds_state(view.cluster)):
         return now
-    if volume.spec.backup is None and done.destination not in ("", backup.to) and not backup_failure(done):
+    if (
+        not volume.spec.own_destination
+        and done.destination not in ("", backup.to)
+        and not backup_failure(done)
+    ):
         return now  # the cluster has a new destination
     return done.tried + (min(backup.every, RETRY_BACKUP) if backup_failure(done) else backup.every)
 

@@ -196,7 +196,7 @@ def request_backup(
     `take_over` and `new_repository` apply to all volumes that are backed up together."""
     if not destination_of(tx.view, volume):
         raise _no_backup(volume)
-    if new_repository and volume.spec.backup is None:
+    if new_repository and not volume.spec.own_destination:
         raise Conflict(
             f"volume {volume.spec.name} uses the cluster's repository: an administrator can create it again with "
             "`pyswarm backup --new-repository`"

@@ -135,7 +135,7 @@ def _anonymous_members(view: View, volume: Volume, group: Sequence[Volume]) -> I
         lacking: list[str] = []
         if volume.spec.copies > 1 and member.spec.copies <= 1:
             lacking.append("copies")
-        if volume.spec.backup is not None and not destination_of(view, member):
+        if volume.spec.own_destination and not destination_of(view, member):
             lacking.append("backups")
         if (owner := member.owner) and lacking:
             text = phrase(
@@ -153,7 +153,7 @@ def _unprotected_members(view: View, volume: Volume, group: Sequence[Volume]) ->
     lacking: dict[str, list[Volume]] = {}
     if volume.spec.copies > 1:
         lacking["copies"] = [member for member in written if member.spec.copies <= 1]
-    if volume.spec.backup is not None:
+    if volume.spec.own_destination:
         lacking["backup"] = [
             m for m in written if not destination_of(view, m) and exclusion(m) != "opted-out"
         ]

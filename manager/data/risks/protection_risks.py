@@ -68,11 +68,19 @@ def find_reduced_volume_backups(staged: Staged) -> Iterator[Reason]:
 
 def find_reduced_cluster_backups(staged: Staged) -> Iterator[Reason]:
     for before, after in staged.updated(Cluster):
+        for volume in staged.view.volumes():
+            if (
+                volume.spec.own_destination and volume.backups.snapshot
+            ):  # it may follow the cluster's schedule
+                old, new = (backup_settings(volume, cluster.spec) for cluster in (before, after))
+                yield from _compare_backups(
+                    old, new, f"volume {display_name(volume)}", volume=volume.spec.name
+                )
         old, new = before.spec.backup, after.spec.backup
         if old is None or not old.to:
             continue
         if new is None or not new.to:
-            text = "the cluster is no longer backed up, except for volumes with their own `backup` setting"
+            text = "the cluster is no longer backed up, except for volumes with their own destination"
             yield new_risk(RiskCode.BACKUPS_END, text, part="all")
             continue
         yield from _compare_keeps(

@@ -4,15 +4,20 @@ from dataclasses import replace
 
 from pyswarm.docker.labels import BACKUP_LABEL
 from pyswarm.objects import Reason, Volume
-from pyswarm.rules.volumes.backup_rules import backup_settings, exclusion
+from pyswarm.rules.backups.retention import describe_keep
+from pyswarm.rules.volumes.backup_rules import NO_OVERRIDES, backup_settings, exclusion
 from pyswarm.rules.volumes.group_settings import own_spec
 from pyswarm.rules.volumes.volume_owners import display_name
-from pyswarm.specs import BackupSpec, ClusterSpec, VolumeSpec
+from pyswarm.specs import BACKUP_KEYS, BackupSpec, ClusterSpec, VolumeSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 
 Kept = dict[str, str]
 """For each protection that stays, as a user calls it: the value that ends it."""
+_ENDINGS = {
+    "every": ("backup schedule", "`every: 0s` under `backup`"),
+    "point_in_time": ("point-in-time recovery", "`point_in_time: false` under `backup`"),
+}
 
 
 def keep_volume_protection(
@@ -58,19 +63,30 @@ def _keep_backup(volume: Volume, wanted: VolumeSpec, cluster: ClusterSpec, kept:
             return None
         kept["own backups"] = "`backup: false` (or `true` for the cluster's)"
         return live
-    # The schedule may be the cluster's, which a destination of the volume's own would end.
-    current = backup_settings(volume, cluster)
-    if current and current.every and not backup.every and "every" not in wanted.ended:
-        backup = replace(backup, every=current.every)
-        kept["backup schedule"] = "`every: 0s` under `backup`"
-    if current and current.point_in_time and not backup.point_in_time and "point_in_time" not in wanted.ended:
-        backup = replace(backup, point_in_time=current.point_in_time)
-        kept["point-in-time recovery"] = "`point_in_time: false` under `backup`"
+    own, current = live or NO_OVERRIDES, backup_settings(volume, cluster)
+    if own.to and not backup.to:
+        backup = replace(backup, to=own.to, secret=own.secret)
+        kept["backup destination"] = "`backup: true` for one deploy"
+    for key, (name, ending) in _ENDINGS.items():
+        if current and getattr(current, key) and not getattr(backup, key) and key not in wanted.ended:
+            backup = _with_key_of(own, key, backup)
+            if key not in own.inherited:
+                kept[name] = ending
+    # In 0.10.0, leaving out `keep` kept all backups. The cluster's `keep` must not begin to delete those.
+    if "keep" in backup.inherited and "keep" not in own.inherited:
+        backup = _with_key_of(own, "keep", backup)
+        kept[f"retention ({describe_keep(own.keep)})"] = "another `keep` under `backup`"
     if live and backup.keep:  # without any period, all backups are kept
         for period in sorted(live.keep.keys() - {*backup.keep, *wanted.ended}):
             backup = replace(backup, keep={**backup.keep, period: live.keep[period]})
             kept[f"`{period}` backups"] = f"`{period}: 0` under `keep`"
     return backup
+
+
+def _with_key_of(source: BackupSpec, key: str, backup: BackupSpec) -> BackupSpec:
+    """Return `backup` with the value that `source` has for this key, or inheriting it if `source` does."""
+    inherited = tuple(name for name in BACKUP_KEYS if name in (source if name == key else backup).inherited)
+    return replace(backup, inherited=inherited, **{key: getattr(source, key)})
 
 
 def _has_opted_in(volume: Volume) -> bool:

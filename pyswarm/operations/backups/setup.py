@@ -23,7 +23,7 @@ class TurnedOff:
     secret: str
     """The secret that stays because it opens the existing backups; "" if there is none."""
     still_backed_up: Sequence[Volume]
-    """The volumes that have their own backup settings."""
+    """The volumes that have their own destination."""
 
 
 async def set_up_backups(client: Client, request: SetUpBackupsRequest) -> SetUpBackupsResponse:
@@ -36,7 +36,7 @@ async def turn_off_backups(client: Client) -> TurnedOff:
     """Stop backing up to the cluster's destination. Existing backups stay there."""
     cluster = await client.cluster()
     await client.update(cluster, replace(cluster.spec, backup=BackupSpec(to="", secret="")))
-    own = [volume for volume in await client.volumes() if volume.spec.backup is not None]
+    own = [volume for volume in await client.volumes() if volume.spec.own_destination]
     return TurnedOff(cluster.spec.backup.secret if cluster.spec.backup else "", own)
 
 

@@ -55,7 +55,7 @@ SHOWN: Mapping[type, str] = {
     specs.NetworkSpec: "name scope",
     specs.IpamPool: "subnet ip_range gateway aux_addresses",
     specs.VolumeSpec: "name ended",
-    specs.BackupSpec: "secret keep",
+    specs.BackupSpec: "secret keep inherited",
     specs.DataBackupSpec: "keep",
     specs.SecretSpec: "name",
     specs.ConfigSpec: "name",

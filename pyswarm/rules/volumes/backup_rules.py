@@ -18,7 +18,7 @@ from pyswarm.rules.backups.series import is_copy, latest_series, same_writer, se
 from pyswarm.rules.data.engines import POSTGRESQL
 from pyswarm.rules.volumes.changed_files import holds_changed_file
 from pyswarm.rules.volumes.generations import generation_of
-from pyswarm.specs import BackupSpec, ClusterSpec, ServiceSpec
+from pyswarm.specs import BACKUP_KEYS, BackupSpec, ClusterSpec, DataBackupSpec, ServiceSpec
 
 Exclusion = Literal["opted-out", "per-node", "external", "kept"]
 """Why the cluster's backups leave a volume out. An `external` volume has the driver option `type` or `device`."""
@@ -29,20 +29,30 @@ EXCLUSION_CAUSES: Mapping[Exclusion, str] = {
 }
 KEEP_ALL: Mapping[str, str] = {"last": "all"}
 """The `keep` of a request that turns pruning off. It is stored as an empty `keep`."""
+DEFAULT_SCHEDULE = DataBackupSpec(
+    every=86_400.0, keep={"last": "5", "daily": "7", "weekly": "4", "monthly": "6"}
+)
+NO_OVERRIDES = BackupSpec(to="", secret="", inherited=BACKUP_KEYS)
+"""What a volume without backup settings has."""
 OPTED_OUT = "it has opted out with `backup: false`; remove that to make backups or to use earlier ones"
 
 
 def backup_settings(volume: Volume, cluster: ClusterSpec) -> BackupSpec | None:
-    """Return a volume's effective backup settings: its own, else the cluster's, else None.
+    """Return a volume's effective backup settings: the cluster's, overridden key by key. None means no backups.
 
     A volume without a home node has no data to back up yet, but can be restored."""
-    if volume.spec.backup is not None:
-        return volume.spec.backup
-    return None if exclusion(volume) else data_settings(cluster)
+    own, shared = volume.spec.backup or NO_OVERRIDES, data_settings(cluster)
+    if not own.to:
+        if shared is None or exclusion(volume):
+            return None
+        # Only together: the cluster's password must not be sent to another destination.
+        own = replace(own, to=shared.to, secret=shared.secret)
+    schedule = shared or DEFAULT_SCHEDULE
+    return replace(own, inherited=(), **{key: getattr(schedule, key) for key in own.inherited})
 
 
 def exclusion(volume: Volume) -> Exclusion | None:
-    """Return why the cluster's settings do not apply to a volume that has none of its own, or None if they do."""
+    """Return why the cluster's settings do not apply to a volume without its own destination, or None if they do."""
     spec = volume.spec
     if spec.labels.get(BACKUP_LABEL) == "false":
         return "opted-out"

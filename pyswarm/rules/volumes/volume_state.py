@@ -23,7 +23,7 @@ backup after one and a half backup intervals plus `BACKUP_GRACE`."""
 def with_settings(volume: Volume, cluster: Cluster | None) -> Volume:
     """Return the volume as if the backup settings that it gets from the cluster were its own. The other functions here
     expect that. The result is for display, and must not be stored."""
-    if cluster is None or (settings := backup_settings(volume, cluster.spec)) is volume.spec.backup:
+    if cluster is None or (settings := backup_settings(volume, cluster.spec)) == volume.spec.backup:
         return volume
     # The first backup is not late before the cluster has had its settings for long enough.
     meta = replace(volume.meta, updated_at=max(volume.meta.updated_at, cluster.meta.updated_at))

@@ -76,7 +76,7 @@ def compose_file(backups: Path, version: int) -> str:
         "copies": 2,
         "every": "10s",
         "failover": f"{FAILOVER}s",
-        "backup": {"to": str(backups), "secret": "key"},
+        "backup": {"to": str(backups), "secret": "key", "every": "0s", "keep": "all"},
     }
     services = {
         "pg": service("sh /start-postgres", "pgdata:/data", "pgwal:/wal", port=f"{PORTS['pg']}:5432")

@@ -664,7 +664,9 @@ def test_volume_replication_and_backup_settings_are_converted(stack: Convert) ->
     (spec,) = stack(KEPT.format(snippet)).volumes
     assert (spec.copies, spec.every, spec.failover) == (2, 60.0, 120.0)
     assert (spec.before, spec.after) == (("psql", "-c", "checkpoint"), ("sh", "-c", "b"))
-    assert spec.backup == BackupSpec(to="/b", secret="s", every=86400.0, keep={"daily": "7"})
+    assert spec.backup == BackupSpec(
+        to="/b", secret="s", every=86400.0, keep={"daily": "7"}, inherited=("point_in_time",)
+    )
 
 
 def test_a_volume_opts_out_of_the_clusters_backups(stack: Convert) -> None:
@@ -684,6 +686,8 @@ def test_a_volume_opts_out_of_the_clusters_backups(stack: Convert) -> None:
         ("{backup: {to: backups, secret: s}}", "is not a valid backup destination"),
         ("{backup: {to: /b, secret: s, keep: {secondly: 1}}}", "secondly"),
         ("{backup: {to: /b}}", "secret"),
+        ("{backup: {secret: s}}", "is not a valid backup destination"),
+        ("{backup: {keep: some}}", "all"),
     ],
 )
 def test_invalid_replication_and_backup_settings_are_refused(

@@ -6,13 +6,15 @@ import pytest
 
 from pyswarm.errors import Invalid
 from pyswarm.objects import Volume
-from pyswarm.rules.volumes.backup_rules import backup_settings, data_location, data_secret
+from pyswarm.rules.volumes.backup_rules import DEFAULT_SCHEDULE, backup_settings, data_location, data_secret
 from pyswarm.specs import BackupSpec, ClusterSpec, DataBackupSpec, Driver, VolumeSpec
 
 STATE_ONLY = ClusterSpec(backup=BackupSpec(to="/mnt/b", secret="restic"))
 EVERYTHING = replace(STATE_ONLY, data_backup=DataBackupSpec(every=3600, keep={"daily": "7"}))
 INHERITED = BackupSpec(to="/mnt/b/volumes", secret="restic", every=3600, keep={"daily": "7"})
 OWN = BackupSpec(to="/mnt/own", secret="own")
+ONLY_TO = replace(OWN, inherited=("every", "keep", "point_in_time"))
+ONLY_EVERY = BackupSpec(to="", secret="", every=60, inherited=("keep", "point_in_time"))
 
 
 @pytest.mark.parametrize(
@@ -21,6 +23,11 @@ OWN = BackupSpec(to="/mnt/own", secret="own")
         (VolumeSpec(), EVERYTHING, INHERITED),
         (VolumeSpec(), STATE_ONLY, None),
         (VolumeSpec(backup=OWN), EVERYTHING, OWN),
+        (VolumeSpec(backup=ONLY_TO), EVERYTHING, replace(OWN, every=3600, keep={"daily": "7"})),
+        (VolumeSpec(backup=ONLY_TO), ClusterSpec(), replace(OWN, every=86_400, keep=DEFAULT_SCHEDULE.keep)),
+        (VolumeSpec(backup=ONLY_EVERY), EVERYTHING, replace(INHERITED, every=60)),
+        (VolumeSpec(backup=ONLY_EVERY), STATE_ONLY, None),
+        (VolumeSpec(backup=ONLY_EVERY, labels={"pyswarm.backup": "false"}), EVERYTHING, None),
         (VolumeSpec(labels={"pyswarm.backup": "false"}), EVERYTHING, None),
         (VolumeSpec(labels={"pyswarm.kept-of": "data"}), EVERYTHING, None),
         (VolumeSpec(per_node=True), EVERYTHING, None),
