@@ -228,6 +228,8 @@ class VolumeBackups(Message):
     """The history of its database's log for which the last attempt was to be a base copy."""
     has_no_predecessor: bool = False
     """Whether a backup has found no backup of another volume with this name."""
+    interruptions: int = 0
+    """How many attempts in a row have lost the connection to the node."""
 
     @property
     def is_unchosen(self) -> bool:

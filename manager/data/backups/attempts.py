@@ -10,6 +10,7 @@ from manager.data.backups.runs import BackupRun, list_omitted
 from manager.data.backups.steps import Part
 from manager.data.restore_points.recording import describe_volume, record_restore_point
 from manager.data.transfers.work import same_data
+from pyswarm.errors import Unavailable
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Reason, RestorePoint, SavedVolume, Volume, VolumeBackups
 from pyswarm.rules.volumes.generations import generation_of
@@ -74,7 +75,9 @@ class Attempt:
 
     def _with_outcome(self, part: Part) -> list[Volume]:
         if not part.is_saved:
-            return [replace(volume, backups=self.status[volume.id]) for volume in part.volumes]
+            is_interrupted = isinstance(part.error, Unavailable)
+            count = 1 + max(volume.backups.interruptions for volume in part.volumes) if is_interrupted else 0
+            return [replace(v, backups=replace(self.status[v.id], interruptions=count)) for v in part.volumes]
         return [
             replace(
                 volume,
@@ -82,6 +85,7 @@ class Attempt:
                     self.status[volume.id],
                     at=self.at,
                     snapshot=snapshot,
+                    interruptions=0,
                     freeze=part.report["freeze"],
                     destination=self.repositories[volume.id],
                     generation=generation_of(volume).id,

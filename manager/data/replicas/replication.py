@@ -190,6 +190,8 @@ def _backup_time(view: View, volume: Volume, now: float) -> float:
         and not backup_failure(done)
     ):
         return now  # the cluster has a new destination
+    if done.interruptions:  # the delay grows only in case the backup itself is what brings the agent down
+        return done.tried + min(backup.every, RETRY_BACKUP, 2**done.interruptions)
     return done.tried + (min(backup.every, RETRY_BACKUP) if backup_failure(done) else backup.every)
 
 

@@ -1,16 +1,20 @@
 """A new history gets a base copy, and only one that follows lost log raises an alarm."""
 
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 
 from manager.core.state import State
 from manager.data.backups import log_states
+from manager.data.backups.attempts import Attempt
 from manager.data.backups.log_states import GAP_NOTICE, Server
+from manager.data.backups.runs import BackupRun
+from manager.data.backups.steps import Part
 from manager.data.replicas.replication import backups_due, next_backup
 from manager.data.transfers.transfer import backup_of
 from pyswarm.diagnosis.backup_protection import Status, protection
-from pyswarm.errors import Invalid
+from pyswarm.errors import Invalid, Unavailable
 from pyswarm.objects import (
     Cluster,
     DatabaseFiles,
@@ -27,6 +31,7 @@ from pyswarm.objects import (
 from pyswarm.plumbing.clock import SeededIds
 from pyswarm.specs import BackupSpec, ClusterSpec, DataBackupSpec, SecretSpec, VolumeSpec
 from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
 
 FILES = DatabaseFiles(engine="postgresql", version="16")
 SCHEDULE = DataBackupSpec(every=86_400, keep={"last": "1"}, point_in_time=86_400)
@@ -100,3 +105,18 @@ def test_moved_or_replaced_data_begins_a_history_without_an_alarm(generation):
 def test_a_server_that_cannot_bound_its_slot_is_refused(version):
     with pytest.raises(Invalid, match="upgrade it to 13 or later"):
         request(NEW, replace(FILES, version=version))
+
+
+def test_only_a_real_error_delays_the_next_base_copy():
+    def fail(volume, error):
+        stored = []
+        attempt = Attempt(BackupRun([[volume]], frozenset("v")), {"v": next_backup(volume, 100)}, {})
+        failures = {Part([volume], error=error): reason(Code.BACKUP_FAILED, detail=str(error))}
+        attempt.record(SimpleNamespace(view=view_of(volume), put=stored.append), failures)
+        return stored[0], backups_due(view_of(stored[0]), 100)[1] - 100
+
+    volume, delays = upload(NEW, "first", 50), []
+    for error in Unavailable("lost"), Unavailable("lost"), Invalid("denied"), Unavailable("lost"):
+        volume, delay = fail(volume, error)
+        delays.append(delay)
+    assert delays == [2, 4, 900, 2]
