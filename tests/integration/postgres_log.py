@@ -72,10 +72,10 @@ class Server:
 class Node:
     """The volume `db`, whose server has the table `t`."""
 
-    def __init__(self, directory: Path) -> None:
+    def __init__(self, directory: Path, segment_size: int = 1) -> None:
         self.directory, self.root = directory, directory / "volumes"
         self.server = Server(make_directory(self.root / "db") / "sub dir", directory / "sockets")
-        run("initdb", "--no-sync", "--wal-segsize=1", "--auth=trust", self.server.data)
+        run("initdb", "--no-sync", f"--wal-segsize={segment_size}", "--auth=trust", self.server.data)
         self.server.start()
         self.server.sql("CREATE TABLE t (n int, padding text)")
         self.backups, self.skew, self.history, self.position = VolumeBackups(self.root), 0.0, "", 0

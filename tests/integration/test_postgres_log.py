@@ -1,5 +1,6 @@
 """PostgreSQL's log reaches the destination, and brings a frozen copy of the files to any time."""
 
+import errno
 import shutil
 import tempfile
 import time
@@ -11,6 +12,7 @@ from node_agent.volumes.postgres_log import log_shipper
 from node_agent.volumes.postgres_log.log_repository import LogRepository
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.rules.databases.log_scripts import SPOOL
+from tests.e2e.cluster import until
 from tests.integration.postgres_log import PROGRAMS, Node, make_directory
 
 pytestmark = [
@@ -25,10 +27,10 @@ LIMIT = "SHOW max_slot_wal_keep_size"
 
 
 @pytest.fixture
-def bare_node():
+def bare_node(request):
     with tempfile.TemporaryDirectory() as directory:  # the user postgres cannot enter tmp_path
         Path(directory).chmod(0o755)
-        node = Node(Path(directory))
+        node = Node(Path(directory), getattr(request, "param", 1))
         yield node
         node.server.kill()
 
@@ -250,3 +252,52 @@ async def test_the_slot_is_bounded_even_without_a_destination_and_leaves_nothing
     with pytest.raises(Invalid, match="could fill the disk"):
         await bare_node.ship()
     assert server.sql(SLOTS) == "1"
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("bare_node", [64], indirect=True)
+async def test_large_segments_are_replayed(node: Node) -> None:
+    node.insert(3)
+    await node.ship()
+    assert await node.query_at(node.base, None) == "3"
+
+
+@pytest.mark.extended
+async def test_only_little_log_is_deferred_and_a_full_disk_loses_none(node: Node, monkeypatch) -> None:
+    node.insert(3)
+    before = await windows(node)
+    assert (await node.ship(may_defer=True))["is_deferred"] and await windows(node) == before
+
+    def fail(*arguments):
+        raise OSError(errno.ENOSPC, "No space left on device")
+
+    monkeypatch.setattr(log_shipper, "MAX_DEFERRED", 10)
+    with monkeypatch.context() as full, pytest.raises(Invalid, match="No space left"):
+        full.setattr(log_shipper, "_digest_tail", fail)
+        await node.ship(may_defer=True)
+    assert "is_deferred" not in await node.ship(may_defer=True)
+    assert await node.query_at(node.base, None) == "3"
+
+
+async def test_the_slot_and_its_limit_follow_the_users_later_settings(bare_node: Node) -> None:
+    server = bare_node.server
+
+    async def expect(problem: str, slots: int, limit: str | None) -> None:
+        with pytest.raises(Invalid, match=problem):
+            await bare_node.ship()
+        until(lambda: server.sql(LIMIT) == limit if limit else server.sql(LIMIT) != "-1", "the limit applies")
+        assert server.sql(SLOTS) == str(slots)
+
+    await expect("restic", 1, None)
+    server.sql("SELECT pg_create_physical_replication_slot('theirs')")
+    await expect("other replication slots", 1, "-1")
+    server.sql("SELECT pg_drop_replication_slot('theirs')")
+    await expect("restic", 1, None)
+    with (server.data / "postgresql.conf").open("a") as settings:
+        settings.write("max_slot_wal_keep_size = 100GB\n")
+    await expect("restic", 1, "100GB")
+
+    server.kill()
+    (server.data / "pg_hba.conf").write_text("local all all trust\n")
+    server.start()
+    await expect("add the line `local replication postgres METHOD`", 0, "100GB")

@@ -78,7 +78,7 @@ echo 'local all all reject' > $work/hba.conf
 is_ready() {{ sed -n 8p postmaster.pid | grep -q ready; }}
 
 # Without hot_standby, only prepared transactions and slots need the room that the real server had. The empty targets
-# overrule postgresql.auto.conf, and must come first.
+# overrule postgresql.auto.conf, and must come first. The log's sizes must be at least two segments.
 recover() {{
     start_server INT postgres -D "$data" --config_file=$work/empty.conf --ident_file=$work/empty.conf \
         --hba_file=$work/hba.conf --listen_addresses= --unix_socket_directories=$work --ssl=off \
@@ -88,6 +88,7 @@ recover() {{
         --max_prepared_transactions=$(($(control 'max_prepared_xacts setting') + 1000)) \
         --wal_level="$(control 'wal_level setting')" --wal_log_hints="$(control 'wal_log_hints setting')" \
         --track_commit_timestamp="$(control 'track_commit_timestamp setting')" \
+        --min_wal_size=$((2 * segment_size >> 20)) --max_wal_size=$((1024 + (2 * segment_size >> 20))) \
         --restore_command='cp {FETCHED_LOG}/%f %p' --archive_cleanup_command= --recovery_end_command= \
         --recovery_min_apply_delay=0 --recovery_target_timeline=current --recovery_target_action=promote \
         --recovery_target_inclusive=on --recovery_target= --recovery_target_name= --recovery_target_xid= \
