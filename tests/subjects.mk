@@ -102,3 +102,10 @@ RECOVERY_TESTS = $(PYTEST) -q -s tests/e2e/test_cluster_recovery.py $(ARGS)
 test-recovery: deps-dev .venv/installed-dev
 	scripts/with-debian-program.sh restic bookworm $(RECOVERY_TESTS)
 	scripts/with-debian-program.sh restic trixie $(RECOVERY_TESTS)
+
+RESTIC_TESTS = $(PYTEST) -q -n $(WORKERS) tests/integration/test_backup_*.py tests/integration/test_volume_backup.py \
+	tests/integration/test_postgres_log.py tests/integration/test_restore_point_files.py $(ARGS)
+
+test-restic: deps-dev .venv/installed-dev
+	scripts/with-debian-program.sh restic bookworm $(RESTIC_TESTS)
+	scripts/with-debian-program.sh restic trixie $(RESTIC_TESTS)

@@ -1,5 +1,5 @@
-# Runs the tests that are too slow for every change, the proxy with each supported HAProxy and recovery from S3 and
-# SFTP with each supported restic. Reports what the unit tests cover.
+# Runs the tests that are too slow for every change, the proxy with each supported HAProxy and backups and recovery
+# with each supported restic. Reports what the unit tests cover.
 name: Scheduled
 
 on:
@@ -17,7 +17,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [test-all, test-haproxy, test-recovery]
+        target: [test-all, test-haproxy, test-recovery, test-restic]
     steps:
       - uses: actions/checkout@v5
         with:

@@ -63,7 +63,10 @@ class DatabaseLogCommands:
 
     async def _ship(self, request: ask.ShipLog, exchange: Exchange) -> ask.Shipped | None:
         async with self._locks[request.name], self._shipper((request.name, request.log_to)) as shipper:
-            shipped = await shipper.ship(request, self._server(request))
+            try:
+                shipped = await shipper.ship(request, self._server(request))
+            except OSError as error:  # above all, a full disk
+                raise Invalid(f"cannot store the log on its node: {error.strerror}") from None
             # A fetch may be about to read a window that was just replaced.
             if not self._fetches[request.name]:
                 await shipper.prune(request)

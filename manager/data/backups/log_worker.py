@@ -27,12 +27,14 @@ from pyswarm.status.reasons import reason
 log = logging.getLogger(__name__)
 
 PERIOD = 20.0
-"""Seconds from the start of one upload to the start of the next. Each costs restic half a second of processor time."""
+"""Seconds between two rounds. A round uploads only if there is much new log, or if `MAX_LOSS` demands it."""
 RETRY_DELAY = 5.0
 MAX_LOSS = 60.0
 """Seconds of commits that the destination may lack before that is a failure."""
 COMMAND_TIMEOUT = 3600.0
 _TICK = 2.0
+_MARGIN = 6.0
+"""Seconds that an upload starts early: for a tick, for commits that are not flushed yet, and for a slower upload."""
 
 
 @dataclass(slots=True)
@@ -42,6 +44,8 @@ class _Progress:
     complete_at: float
     """The last time at which the destination lacked nothing, or at which this leader began."""
     due_at: float = 0.0
+    upload_at: float = 0.0
+    """The time from which a round must upload whatever is new."""
     shipped: Shipped | None = None
     released_task: str | None = None
     """The id of a task whose server is known to have no slot."""
@@ -97,7 +101,7 @@ class LogWorker:
     async def _ship_in_time(self, volume: Volume, server: Server, progress: _Progress) -> None:
         """Record a failure as soon as too much log is missing, even while the upload goes on."""
         now = self._clock.now()
-        progress.due_at = now + PERIOD
+        progress.due_at = min(now + PERIOD, progress.upload_at) if now < progress.upload_at else now + PERIOD
         try:
             async with run_concurrently(self._ship(volume, server, progress)) as (upload,):
                 await until_first(upload, timeout=max(progress.complete_at + MAX_LOSS - now, PERIOD))
@@ -117,8 +121,11 @@ class LogWorker:
             lambda view: log_states.ship_request(view, volume, server, self._unseal, self._ids.new_id())
         )
         started_at = self._clock.now()
+        request = replace(request, may_defer=started_at < progress.upload_at)
         if (shipped := await ask_node(self._broker, volume.node_id, request)) is None:
             await self._record_pause(volume, progress)
+            return
+        if shipped.get("is_deferred"):
             return
         previous, progress.shipped = progress.shipped, shipped
         if shipped["has_more"]:
@@ -127,6 +134,10 @@ class LogWorker:
                 await self._record_failure(volume, progress, f"it is more than {MAX_LOSS:g} s behind")
             return
         progress.complete_at = started_at
+        # The next upload has to end in time, and is expected to take as long as this one.
+        duration = self._clock.now() - started_at
+        progress.upload_at = started_at + MAX_LOSS - _MARGIN - duration
+        progress.due_at = min(started_at + PERIOD, progress.upload_at)
 
         def change(current: Volume) -> LogState:
             # The history is that of the data which was read, whatever has become of the volume since.

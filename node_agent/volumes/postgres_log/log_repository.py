@@ -23,6 +23,8 @@ from pyswarm.restic.repository import (
 from pyswarm.rules.backups.log_windows import LogSource, Window
 
 _HOST = "--host=pyswarm-log"
+_KNOWN_LAYOUT = "--option=s3.layout=default"
+"""Saves restic 0.14 two listings, for which object stores charge."""
 _FRUGAL = "GOMAXPROCS=1\nGOGC=20\n"
 """restic runs beside the database all day. The user's own lines come later, and so win."""
 
@@ -65,7 +67,8 @@ class LogRepository:
         del fields["snapshot"]
         tag = urlencode({**fields.pop("source"), **fields})
         parent = f"--parent={window.snapshot}" if window.snapshot else "--force"
-        output = await self._run("backup", "--json", _HOST, f"--tag={tag}", parent, ".", directory=directory)
+        options = ("--json", _HOST, _KNOWN_LAYOUT, f"--tag={tag}", parent)
+        output = await self._run("backup", *options, ".", directory=directory)
         return replace(window, snapshot=json.loads(output.strip().splitlines()[-1])["snapshot_id"])
 
     async def load(self, window: Window, directory: Path) -> None:

@@ -28,6 +28,8 @@ WINDOW_SIZE = 256 << 20
 """Bytes after which a new window begins. It bounds the spool."""
 BATCH = 64 << 20
 """The most bytes that the container stores at a time, unless one segment is larger."""
+MAX_DEFERRED = 32 << 20
+"""The most new bytes that wait for a later upload. More would make it slow, and bring the slot near its limit."""
 FLUSH_DELAY = 1.0
 """Seconds within which a commit is in the flushed log. An asynchronous one takes three `wal_writer_delay`s."""
 _TAIL = 512
@@ -57,6 +59,11 @@ class LogShipper:
         # This comes first, because it bounds the slot, whatever becomes of the destination.
         if (survey := await server.prepare(last.end - 1 if last else 0)) is None:
             return None
+        if request.may_defer and last and 0 < survey.flushed - last.end < MAX_DEFERRED:
+            self._last = last
+            return Shipped(
+                history=last.history, position=last.end, at=last.at, has_more=True, is_deferred=True
+            )
         repository = LogRepository(request, self._cache)
         if last is None:
             await self.clear()

@@ -3,7 +3,7 @@
 A *position* is a log sequence number: the count of the log's bytes since the database was created."""
 
 from collections.abc import Sequence
-from typing import TypedDict
+from typing import NotRequired, TypedDict
 
 from pyswarm.api.node_commands.backups import Backup, BackupsRequest
 from pyswarm.api.node_commands.request import NodeRequest, Nothing
@@ -24,6 +24,8 @@ class Shipped(TypedDict):
     """The log up to `position` has all commits until this Unix time."""
     has_more: bool
     """Whether the server had more log than one command sends."""
+    is_deferred: NotRequired[bool]
+    """Whether the new log was left for a later command. See `ShipLog.may_defer`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -43,6 +45,8 @@ class ShipLog(LogRequest[Shipped | None]):
     """The id of the history to begin if that is impossible. Without one, the result is then None."""
     retention: float = 0.0
     """Seconds after which log is deleted; 0 deletes nothing."""
+    may_defer: bool = False
+    """Send the new log only if there is much of it. Each upload costs requests, for which object stores charge."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
