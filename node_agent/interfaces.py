@@ -279,6 +279,10 @@ class RuntimePort(Protocol):
         """Return whether the container's init process is alive."""
         ...
 
+    def processes(self, task_id: str) -> Sequence[int]:
+        """Return the host pids of the container's processes. Raises NotFound if it is not running."""
+        ...
+
     async def has_outside_client(self, task_id: str, ports: Collection[int], subnets: Sequence[str]) -> bool:
         """Return whether a client outside the container and `subnets` is connected to one of `ports`, or to any
         server if none is given."""

@@ -181,6 +181,9 @@ class FakeRuntime:
     ) -> Reason | None:
         return self._machine.closed_ports.get(task_id)
 
+    def processes(self, task_id: str) -> Sequence[int]:
+        return ()
+
     async def listening_ports(self, task_id: str, max_age: float) -> frozenset[int] | None:
         declared = declared_ports(self._need(task_id).launch.task)
         return self._machine.listening.get(task_id, declared) if await self.running(task_id) else None

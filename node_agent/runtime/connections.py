@@ -11,7 +11,7 @@ from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
 from pathlib import Path
 from typing import NamedTuple
 
-_LISTEN = "0A"
+_LISTEN, _UNIX_LISTEN = "0A", "00010000"
 _FINISHED_STATES = ("05", "06", "07")
 """The TCP states FIN_WAIT2, TIME_WAIT and CLOSE, in which the peer has received everything that was sent to it."""
 _TCP_COUNTERS = {"tcp": "sockstat", "tcp6": "sockstat6"}
@@ -48,6 +48,14 @@ def _tcp_rows(pid: int, minimum: int = 1) -> list[str]:
     if sum(counts.values()) < minimum:
         return []
     return [row for table, count in counts.items() if count for row in _rows(pid, table)]
+
+
+def listeners_by_inode(pid: int) -> list[tuple[str, str | SocketAddress]]:
+    """Return each listening socket's inode and address in the network namespace of process `pid`. Unix sockets come
+    first, with their paths."""
+    unix = (row for row in map(str.split, _rows(pid, "unix")) if row[3] == _UNIX_LISTEN and len(row) == 8)
+    tcp = (row for row in map(str.split, _tcp_rows(pid)) if row[3] == _LISTEN)
+    return [*((row[6], row[7]) for row in unix), *((row[9], _parse(row[1])) for row in tcp)]
 
 
 def listeners(pid: int) -> set[SocketAddress]:

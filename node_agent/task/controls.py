@@ -144,6 +144,11 @@ class TaskControls:
         """
         return await self.started(task_id).hooks.run(hook, where)
 
+    async def flush(self, task_id: str) -> float | None:
+        """Have a task write what it has only in memory; see `Hooks.flush`. Raises NotFound if it is not running."""
+        supervisor = self.started(task_id)
+        return await supervisor.hooks.flush(supervisor.image)
+
     async def limit(self, container: Task) -> None:
         """Apply updated resource limits to a standalone (`docker run`) container, if it is running. Raises Invalid if
         the OCI runtime rejects them."""

@@ -4,11 +4,13 @@ import asyncio
 import logging
 from collections.abc import AsyncIterator
 
-from node_agent.interfaces import ExecInput, ExecRequest, Exit, added_groups
+from node_agent.interfaces import ExecInput, ExecRequest, Exit, ImageConfig, added_groups
+from node_agent.redis.logins import list_logins
+from node_agent.redis.saving import save_servers
 from node_agent.task import lifecycle
 from node_agent.task.assigned import AssignedTask
 from node_agent.task.context import NodeContext
-from pyswarm.errors import PyswarmError
+from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.identity.workloads import COMPOSE, workload_of
 from pyswarm.objects import Reason
 from pyswarm.objects.tasks import HookResult
@@ -25,6 +27,7 @@ class Hooks:
     def __init__(self, context: NodeContext, assigned: AssignedTask) -> None:
         self._assigned, self._dependencies = assigned, context.dependencies
         self._runtime, self._timeout = context.runtime, context.options.hook_timeout
+        self._clock = context.clock
 
     async def post_start(self) -> Reason | None:
         """Run the post_start hooks until one fails, and return that failure."""
@@ -44,6 +47,20 @@ class Hooks:
     async def run(self, hook: Hook, where: str) -> str:
         """Run a hook in the container. Returns an error message, or "" on success."""
         return (await self._execute(hook, where)).error
+
+    async def flush(self, image: ImageConfig | None) -> float | None:
+        """Have the container's Redis save, as a `before` hook would; see `save_servers`. Raises Invalid or NotFound."""
+        task, image = self._assigned.task, image or ImageConfig(id="", digest="")
+        pids = self._runtime.processes(task.id)
+        try:
+            return await save_servers(
+                pids, lambda root: list_logins(root, task.spec.container, image), self._clock
+            )
+        except Invalid as error:
+            raise Invalid(
+                f"Redis in {task.service_name} did not save, so a copy would lack its latest writes: {error}. "
+                "You can also start it with `--appendonly yes`, or save it in the volume's `before` command"
+            ) from None
 
     async def _run_and_report(self, hook: Hook, where: str) -> str:
         result = await self._execute(hook, where)

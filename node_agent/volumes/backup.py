@@ -191,10 +191,10 @@ class VolumeBackups:
             nonlocal timestamp
             await pace.report({})
             await pace.wait()
-            async with freeze():
+            async with freeze() as saved_at:
                 yield
                 # The backup has every write before this time, and none after it.
-                timestamp = datetime.now(UTC)
+                timestamp = datetime.fromtimestamp(saved_at, UTC) if saved_at else datetime.now(UTC)
             await pace.report({"at": timestamp.timestamp()})
 
         async with self._scratch(len(jobs)) as directories:

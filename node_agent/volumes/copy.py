@@ -61,8 +61,9 @@ SMALL_STAGE = 1 << 20
 """Bytes of temporary disk space that a volume snapshot may use even if the disk is nearly full. This keeps small
 changes replicating to other nodes, which matters most when the local disk is running out of space.
 """
-Freeze = Callable[[], AbstractAsyncContextManager[None]]
-"""A function that returns a context manager, which prevents all writes to the volume for the duration of the block."""
+Freeze = Callable[[], AbstractAsyncContextManager[float | None]]
+"""A function that returns a context manager, which prevents all writes to the volume for the duration of the block.
+It yields the time of the data if that is earlier, as after a save by Redis."""
 
 _SORT = "sort --zero-terminated --buffer-size=32M"
 _FIND = r"""find "$1" -ignore_readdir_race -xdev ! -type s -printf '%i %y %m %U %G %s %T@ %C@ %P\0'"""

@@ -2,6 +2,7 @@
 
 Such a copy is crash-consistent: it looks like the result of a power cut, which databases are designed to recover from.
 A hook command in the container may flush the data before the pause (`before`), and another may run after it (`after`).
+Redis saves before the pause without such a command.
 The paused tasks are listed in a file, so that the next agent can unpause them if this one dies.
 """
 
@@ -38,6 +39,8 @@ class TaskControls(Protocol):
     async def thaw(self, task_id: str) -> None: ...
 
     async def hook(self, task_id: str, hook: Hook, where: str) -> str: ...
+
+    async def flush(self, task_id: str) -> float | None: ...
 
     def run_of(self, container: str) -> str: ...
 
@@ -80,9 +83,9 @@ class VolumeFreezer:
     @asynccontextmanager
     async def hold(
         self, volumes: Mapping[str, FreezeHooks], report: Callable[[float], object] = float
-    ) -> AsyncGenerator[None]:
+    ) -> AsyncGenerator[float | None]:
         """Pause every writer of the volumes for the duration of the block, and call `report` with the
-        length of the pause in seconds.
+        length of the pause in seconds. Yields the time of the volumes' data if that is earlier than the pause.
 
         `volumes` maps each volume to its hook commands. All `before` hooks run before any container is paused.
         Concurrent calls of this method that involve the same container run one at a time, including their hooks.
@@ -96,8 +99,7 @@ class VolumeFreezer:
             (users[name], tuple(volumes[name].before), tuple(volumes[name].after)) for name in users
         )
         async with AsyncExitStack() as stack:
-            for task in sorted(tasks):
-                await stack.enter_async_context(self._locks.setdefault(task, asyncio.Lock()))
+            await self._lock(stack, tasks)
             for hooked, before, after in hooks:
                 try:
                     await self._run(hooked, before, "before")
@@ -106,10 +108,13 @@ class VolumeFreezer:
                         await self._run(hooked, after, "after")
                     raise
                 stack.push_async_callback(self._run, hooked, after, "after")
+            with_hook = {task for hooked, before, _ in hooks if before for task in hooked}
+            saved_at = [await self._flush(task, has_hook=task in with_hook) for task in tasks]
             started_at, limit = time.monotonic(), asyncio.timeout(MAX_PAUSE)
             try:
                 async with self._frozen(tasks, users), limit:
-                    yield
+                    # Any other writer goes on until the pause, and nothing may be newer than the snapshot's time.
+                    yield saved_at[0] if len(tasks) == 1 else None
             except TimeoutError:
                 if not limit.expired():
                     raise
@@ -118,6 +123,24 @@ class VolumeFreezer:
                     "on XFS or btrfs, where large files are cloned instead of copied"
                 ) from None
             report(time.monotonic() - started_at)
+
+    @asynccontextmanager
+    async def hold_tasks(self, tasks: Collection[str]) -> AsyncGenerator[None]:
+        """Pause those of the tasks that run, for the duration of the block, and without any hooks."""
+        async with AsyncExitStack() as stack:
+            await self._lock(stack, tasks)
+            async with self._frozen(list(tasks), ()):
+                yield
+
+    async def _lock(self, stack: AsyncExitStack, tasks: Collection[str]) -> None:
+        for task in sorted(tasks):
+            await stack.enter_async_context(self._locks.setdefault(task, asyncio.Lock()))
+
+    async def _flush(self, task: str, *, has_hook: bool) -> float | None:
+        """With a `before` hook, the user decides whether a snapshot can be made."""
+        with suppress(NotFound, *([Invalid] if has_hook else [])):
+            return await self._controls.flush(task)
+        return None
 
     async def _tasks(self, name: str) -> tuple[str, ...]:
         users = await asyncio.to_thread(self._writers, name)

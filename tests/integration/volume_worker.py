@@ -17,6 +17,9 @@ class Worker:
     async def thaw(self, task_id: str) -> None:
         self.calls.append(f"thaw {task_id}")
 
+    async def flush(self, task_id: str) -> None:
+        pass
+
     async def hook(self, task_id: str, hook: Hook, where: str) -> str:
         if task_id == "gone":
             raise NotFound(task_id)
