@@ -63,6 +63,7 @@ class Worker:
             records=Records(parts.paths),
             slots=asyncio.Semaphore(parts.options.parallel_starts or 2 * (os.cpu_count() or 1)),
             dependencies=Dependencies(owner=self.controls.owner),
+            assigned_tasks=self.controls.assigned_tasks,
             run_watchers=self.controls.run_watchers,
         )
         self.leftovers = Leftovers(self._context, self._supervisors)

@@ -242,6 +242,8 @@ def _with_short_fields(status: TaskStatus) -> TaskStatus:
         status = replace(status, preflight=_sanitized_preflight(status.preflight))
     if len(status.image_transfer) > MAX_NAME or not status.image_transfer.isprintable():
         status = replace(status, image_transfer="")
+    if status.held_file:
+        status = replace(status, held_file=plain(status.held_file)[:MAX_NAME])
     if status.image_volumes:
         paths = (path for path in status.image_volumes if len(path) <= MAX_NAME and path.isprintable())
         status = replace(status, image_volumes=tuple(paths)[:MAX_IMAGE_VOLUMES])

@@ -45,7 +45,7 @@ def explain_pause(view: View, service: Service, now: float) -> str | None:
 
 def _find_data_obstacle(context: ServiceContext, tasks: list[Task]) -> str | None:
     if not context.exclusive_volume:
-        # The order would be obeyed, as it is for SQLite in a node's directory, so it must not be recommended.
+        # The order would be overruled or, if replicas share the database, be unsafe, so it must not be recommended.
         is_unsafe = not context.starts_first and overlaps.has_database(context.view, context.service)
         return reason(Code.VOLUME_HOLDS_DATABASE).text if is_unsafe else None
     obstacle = overlaps.find_obstacle(context.view, context.service, tasks)

@@ -10,7 +10,8 @@ from manager.core.state import View
 from manager.mounts.mount_contents import find_contents
 from manager.mounts.volume_affinity import exclusive_volume
 from manager.scheduler.usage import volumes_of
-from pyswarm.objects import Reason, Service, Task
+from pyswarm.objects import Reason, Service, Task, TaskState
+from pyswarm.rules.data.mounts import written_sources
 from pyswarm.rules.services.rollouts import rollout_config, rolls_back
 from pyswarm.specs import TaskSpec
 from pyswarm.status.codes import Code
@@ -43,13 +44,34 @@ def find_obstacle(view: View, service: Service, running: Iterable[Task]) -> Reas
 def find_task_obstacle(new: Task, old: Task) -> Reason | None:
     """Return why this new task may not start beside the old one, although their service allows it."""
     if new.status.found_database:
-        return reason(Code.VOLUME_HOLDS_DATABASE)
+        return _describe_found(new)
     if new.status.found_database is None:
         return reason(Code.VOLUME_UNCHECKED)
     shared = sorted(set(volumes_of(new)) & set(volumes_of(old)))
     if shared and new.node_id != old.node_id:
         return reason(Code.VOLUME_EXCLUSIVE, volume=shared[0])
     return None
+
+
+def is_only_writer(service: Service) -> bool:
+    """Return whether the service writes to a volume or directory that its replicas do not share among themselves."""
+    return (service.spec.mode.kind == "global" or service.replicas == 1) and bool(
+        written_sources(service.spec)
+    )
+
+
+def find_database_obstacle(view: View, service: Service, new: Task | None) -> Reason | None:
+    """Return why tasks may not overlap on mounts that are not exclusive, such as a node's directory."""
+    if any(content.database and content.source for content in find_contents(view, service.spec)):
+        return reason(Code.VOLUME_HOLDS_DATABASE)
+    if new and new.status.state < TaskState.READY:
+        return reason(Code.VOLUME_UNCHECKED)
+    return _describe_found(new) if new and new.status.found_database else None
+
+
+def _describe_found(new: Task) -> Reason:
+    path = new.status.held_file
+    return reason(Code.VOLUME_FILE_HELD, path=path) if path else reason(Code.VOLUME_HOLDS_DATABASE)
 
 
 def describe_exclusive(view: View, service: Service) -> Reason:

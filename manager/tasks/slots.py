@@ -153,7 +153,8 @@ class ServiceContext:
     def find_volume_obstacle(self, new: Task | None = None, old: Task | None = None) -> Reason | None:
         """Return why the service's volumes keep an update's tasks from running side by side: these two, or any."""
         if not self.exclusive_volume:
-            return None
+            is_at_risk = overlaps.is_only_writer(self.service)
+            return overlaps.find_database_obstacle(self.view, self.service, new) if is_at_risk else None
         if not overlaps.is_requested(self.service):
             return overlaps.describe_exclusive(self.view, self.service)
         return self._overlap_obstacle or (overlaps.find_task_obstacle(new, old) if new and old else None)
@@ -695,7 +696,7 @@ def blocked_by(context: ServiceContext, slot: Slot, task: Task) -> list[Task]:
     """Return the running tasks that a stop-first update or drain has to stop before `task` may start."""
     if task.rollout == "moving":
         return [] if context.moves_start_first else [old for old in slot.live if old.leaving_since]
-    if (context.starts_first and not context.exclusive_volume) or not context.clean(task):
+    if not context.clean(task):
         return []
     outdated = [old for old in slot.live if running(old) and not context.clean(old)]
     return [old for old in outdated if not context.starts_first or context.find_volume_obstacle(task, old)]

@@ -4,7 +4,7 @@ This state consists of the agent's components and the data that the managers hav
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable, Collection
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import dataclass, field
 from typing import Protocol
 
@@ -158,5 +158,6 @@ class NodeContext(NodeParts):
     slots: asyncio.Semaphore
     """Limits how many containers are prepared or started at the same time."""
     dependencies: Dependencies
+    assigned_tasks: Callable[[], Sequence[Task]]
     run_watchers: Collection[Callable[[str], None]]
     """Called before a container's processes start or resume, with the id of its task or standalone container."""

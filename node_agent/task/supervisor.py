@@ -199,7 +199,7 @@ class Supervisor:
     async def _prepare(self) -> None:
         self.assigned.set_status(TaskState.PREPARING, message="preparing")
         image = await self.container.prepare()
-        found_database = await contents.look_for_database(self.assigned, image, self._context)
+        found_database, held_file = await contents.look_for_database(self.assigned, image, self._context)
         self.assigned.set_status(
             TaskState.READY,
             message="prepared",
@@ -207,6 +207,7 @@ class Supervisor:
             image_volumes=tuple(image.volumes),
             image_ports=image.tcp_ports,
             found_database=found_database,
+            held_file=held_file,
         )
 
     async def _wait_for_start(self) -> None:

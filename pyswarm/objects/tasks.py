@@ -176,6 +176,8 @@ class TaskStatus(Message):
     found_database: bool | None = None
     """Whether a writable mount held a database when the node prepared this task for an update. None if the node has
     not looked, or could not read a mount."""
+    held_file: str = ""
+    """The file that the old task held as a database does, if that is the only sign of one."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -186,6 +186,7 @@ class Code(StrEnum):
     VOLUME_HOLDS_DATABASE = auto()
     VOLUME_IN_CANARY = auto()
     VOLUME_UNCHECKED = auto()
+    VOLUME_FILE_HELD = auto()
     CANARY = auto()
     CANARY_FAILED = auto()
     CANARY_NO_REQUESTS = auto()

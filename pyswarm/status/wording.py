@@ -488,6 +488,7 @@ TEXT: dict[str, Template] = {
     Code.VOLUME_GETS_FILES: "the update writes project files into its volume",
     Code.VOLUME_HOLDS_DATABASE: "its volume holds a database",
     Code.VOLUME_IN_CANARY: "a canary release does not share its volume",
+    Code.VOLUME_FILE_HELD: "its task keeps {path} locked or open for changes, as a database does",
     Code.VOLUME_UNCHECKED: "its node cannot tell whether its volume holds a database",
     # Volumes.
     Code.COPIES_MISSING: _copies_missing,

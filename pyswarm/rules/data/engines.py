@@ -100,6 +100,7 @@ VALKEY = Engine(
 )
 SQLITE = Engine(name="sqlite", title="SQLite")
 """A library, not a server: its files belong to an app, have any name, and stay readable by every version."""
+SQLITE_MAGIC = b"SQLite format 3\0"
 EMBEDDED = Engine(name="embedded", title="an embedded database")
 """Any other library's files, known only by one of the `DATABASE_SUFFIXES`."""
 
@@ -134,6 +135,8 @@ DATABASE_SUFFIXES = (
 """The endings of single files that are a database, or part of one."""
 CACHE_ENGINES = (REDIS.name, VALKEY.name)
 """These write their files even where they are only a cache, and are made to start without them."""
+SAVING_AT_EXIT = (*REDIS.programs, *VALKEY.programs, "mosquitto")
+"""Programs that keep their data in memory, hold no file, and may write their first one only when they exit."""
 BY_NAME = {engine.name: engine for engine in ENGINES}
 BY_PORT = {engine.port: engine for engine in ENGINES if engine.port}
 SERVER_FILES = frozenset(name for engine in ENGINES for name in engine.files)

@@ -6,7 +6,7 @@ import pytest
 
 from manager.services.pauses import explain_pause
 from pyswarm.objects import DatabaseFiles, MountContent, Service, TaskState
-from pyswarm.specs import with_container
+from pyswarm.specs import Mount, with_container
 from tests.unit.manager.tasks.replica_steps import mounted, play, running, write
 
 EXPLICIT = "update.explicit_order=start-first"
@@ -144,3 +144,13 @@ def test_a_plan_does_not_name_the_setting_where_it_would_not_help(stage, options
     assert predict(stage, ship_files) == "the update writes project files into its volume"
     stage._put(replace(web(stage), contents=(SQLITE,)))
     assert predict(stage) == "its volume holds a database"
+
+
+@pytest.mark.parametrize(("found_database", "count"), [(True, 1), (False, 2)])
+def test_a_database_in_a_nodes_directory_gets_no_second_writer(stage, found_database, count):
+    stage.found_database = found_database
+    play(stage, "create web image=a:1 update.order=start-first")
+    mounts = (Mount(type="bind", source="/srv/app", target="/data"),)
+    stage._put(replace(web(stage), spec=with_container(web(stage).spec, mounts=mounts)))
+    play(stage, "update web image=hang")
+    assert len(started(stage)) == count
