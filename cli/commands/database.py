@@ -56,9 +56,10 @@ def database() -> None:
 async def dump(
     client: Client, name: str, output: str, snapshot: str | None, at: str | None, app_only: bool
 ) -> None:
-    """Dump all databases and roles of a PostgreSQL, MySQL, MariaDB or MongoDB service.
+    """Dump all databases and roles of a PostgreSQL, MySQL, MariaDB or MongoDB service, or its SQLite file.
 
     The service keeps running. The tools in its own image make the dump, with the credentials in its variables.
+    SQLite needs no tools: its dump is a consistent copy of the file.
 
     With --snapshot or --at, the dump comes from a backup of a service that has `x-pyswarm: {dump: true}`."""
     if output == "-" and sys.stdout.isatty():
@@ -73,7 +74,7 @@ async def dump(
             backup = await extract_dump(client, name, reference, write)
         warn(f"the dump is from backup {backup['id'][:8]} of {rfc3339(backup['time'])[:19]}Z")
         return
-    source = await find_database(client, name)
+    source = await find_database(client, name, with_sqlite=True)
     with _writing(output, f"dumping {source.name}") as write:
         dumped = await dump_database(client, source, write, app_only=app_only)
     if not dumped["has_roles"]:

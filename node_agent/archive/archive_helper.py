@@ -1,8 +1,9 @@
 """A helper process that chroots into a container's root, and then accesses the container's files.
 
-Arguments: `PLACE stat PATH | read PATH | write PATH [keep] [owner=UID:GID] [any-kind] [handed-over]`.
+Arguments: `PLACE stat PATH | read PATH [STAGE RESERVE] | write PATH [keep] [owner=UID:GID] [any-kind] [handed-over]`.
 
 PLACE is a JSON object with the container's `root` and the `mounts` (source, target, read-only) to set up in it. For
+STAGE and RESERVE, see `read_staged`. For
 `keep`, `owner` and `any-kind`, see the function `write`. With `handed-over`, standard input is a socket from the Engine
 API server (see `streams.receive_archive`). An error is written to standard error as one line of JSON.
 
@@ -38,6 +39,7 @@ from pathlib import Path
 from typing import Any, BinaryIO
 
 from node_agent.archive import tar_files
+from node_agent.archive.staging import Stage
 from node_agent.archive.streams import CHUNK_SIZE, ForwardOnlyReader, receive_archive
 from node_agent.archive.tar_files import HelperError
 from node_agent.storage import confined
@@ -175,6 +177,19 @@ def read(path: str, target: BinaryIO, *, rooted: bool = False) -> None:
             tar_files.pack(tar, path, name)
 
 
+def read_staged(path: str, target: BinaryIO, stage: Stage) -> None:
+    """Like `read`, as of one moment. Standard input is a socket to the agent: a first byte there asks it to freeze the
+    container, which it confirms with one, and a second byte lets the container resume."""
+    os.lstat(path)
+    stage.copy_idle(path)
+    os.write(0, b"?")
+    os.read(0, 1)
+    stage.copy_rest(path, base_name(path))
+    os.write(0, b".")
+    with tarfile.open(fileobj=target, mode="w|", **_WIDE) as tar:
+        stage.write_to(tar)
+
+
 def write(path: str, source: BinaryIO, *, keep: bool, any_kind: bool = False, owner: str = "") -> None:
     """Extract a tar archive into the directory `path`.
 
@@ -198,8 +213,12 @@ def write(path: str, source: BinaryIO, *, keep: bool, any_kind: bool = False, ow
 def main(arguments: Sequence[str]) -> int:
     view, verb, path = json.loads(arguments[0]), arguments[1], absolute("".join(arguments[2:3]))
     try:
+        is_staged = verb == "read" and len(arguments) > 3
+        stage = Stage(os.open(arguments[3], os.O_RDONLY), int(arguments[4])) if is_staged else None
         enter(view)
-        if verb == "stat":
+        if stage is not None:
+            read_staged(path, sys.stdout.buffer, stage)
+        elif verb == "stat":
             sys.stdout.write(json.dumps(describe(path)))
         elif verb == "read":
             read(path, sys.stdout.buffer, rooted="mounts" in view)  # an export has no mounts

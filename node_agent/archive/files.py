@@ -12,7 +12,10 @@ from typing import Any
 
 from node_agent.archive import archive_helper
 from node_agent.archive.container_rootfs import ContainerFiles, RootPaths, Target
+from node_agent.archive.live_files import LiveFiles
 from node_agent.runtime import users
+from node_agent.threads import in_thread
+from node_agent.volumes import disk
 from pyswarm.errors import Invalid, named
 from pyswarm.host.subprocesses import spawn
 from pyswarm.plumbing.concurrency import filled, within
@@ -28,9 +31,12 @@ _SOCKET = re.compile(r"[0-9a-f]{16}\.files")
 class Files:
     """File operations on this node's containers."""
 
-    def __init__(self, container_files: ContainerFiles, engine_socket: Path | None = None) -> None:
+    def __init__(
+        self, container_files: ContainerFiles, live: LiveFiles, engine_socket: Path | None = None
+    ) -> None:
         """`engine_socket` is the path of the Engine API's Unix socket, if a manager on this node serves that API."""
         self._container_files = container_files
+        self._live = live
         self._engine_socket = engine_socket
 
     async def stat(self, target: Target, path: str) -> Any:
@@ -47,9 +53,7 @@ class Files:
         """
         async with (
             self._container_files.files(target) as paths,
-            _helper_process(
-                _view_without_mounts(paths) if bare else _view_with_mounts(paths), "read", path
-            ) as process,
+            self._reading(paths, path, bare, asyncio.subprocess.PIPE) as process,
         ):
             assert process.stdout is not None, "stdout is a pipe"
             async for data in filled(process.stdout, CHUNK):
@@ -64,15 +68,32 @@ class Files:
         """
         async with self._container_files.files(target) as paths:
             with self._connect(name) as connection:
-                reading = _helper_process(
-                    _view_without_mounts(paths) if bare else _view_with_mounts(paths),
-                    "read",
-                    path,
-                    output=connection,
-                )
-                async with reading as process:
+                async with self._reading(paths, path, bare, connection) as process:
                     connection.close()
                     await _wait_for_helper(process)
+
+    @asynccontextmanager
+    async def _reading(
+        self, paths: RootPaths, path: str, bare: bool, output: int | socket.socket
+    ) -> AsyncGenerator[asyncio.subprocess.Process]:
+        """Run the subprocess that writes an archive. Files in use come from a snapshot, which is made first."""
+        view = _view_without_mounts(paths) if bare else _view_with_mounts(paths)
+        if bare or not paths.task or not await self._live.may_change(paths.task, paths.root, path):
+            async with _helper_process(view, "read", path, output=output) as process:
+                yield process
+            return
+        loop, (ours, theirs) = asyncio.get_running_loop(), socket.socketpair()
+        with ours, theirs:
+            ours.setblocking(False)
+            async with self._live.scratch() as stage:
+                arguments = ("read", path, str(stage), str(await in_thread(disk.reserve, stage)))
+                async with _helper_process(view, *arguments, input=theirs, output=output) as process:
+                    theirs.close()
+                    if await loop.sock_recv(ours, 1):
+                        async with self._live.frozen(paths.task, path):
+                            await loop.sock_sendall(ours, b"!")
+                            await loop.sock_recv(ours, 1)
+                    yield process
 
     async def write_from(
         self, name: str, target: Target, path: str, *, options: Sequence[str], owner: str = ""

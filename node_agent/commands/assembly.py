@@ -2,6 +2,8 @@
 
 from node_agent.archive.container_rootfs import ContainerFiles
 from node_agent.archive.files import Files
+from node_agent.archive.live_files import LiveFiles
+from node_agent.archive.sqlite_dumps import SqliteDumps
 from node_agent.commands.after_cleanup import after_cleanup
 from node_agent.commands.containers import ContainerCommands
 from node_agent.commands.database_logs import DatabaseLogCommands
@@ -57,7 +59,9 @@ def node_commands(
     docker_volumes = DockerVolumes(paths.state / "volumes", moves, storage.uses)
     container_files = ContainerFiles(paths, worker, images.for_tasks, storage)
     containers = Containers(container_files, worker, runtime, images.for_tasks, images.builds.commits)
-    databases = DatabaseCommands(runtime, worker.tasks, clock)
+    live_files = LiveFiles(worker.controls, runtime, moves.freezer, moves.root, clock)
+    files = Files(container_files, live_files, paths.engine_socket)
+    databases = DatabaseCommands(runtime, worker.tasks, SqliteDumps(container_files, files), clock)
     handlers = (
         image_handlers(images, paths, direct_images, network, worker.tasks_per_image),
         SandboxedBuilds(
@@ -93,7 +97,7 @@ def node_commands(
         ProxyCommands(paths.access_log).handlers(),
         ContainerCommands(
             storage,
-            Files(container_files, paths.engine_socket),
+            files,
             containers,
             runtime.kill,
             worker.controls.restart,

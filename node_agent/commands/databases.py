@@ -6,6 +6,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 
+from node_agent.archive.sqlite_dumps import SqliteDumps
 from node_agent.command_exchange import Exchange, Handlers, on
 from node_agent.interfaces import ExecInput, ExecRequest, RuntimePort, added_groups
 from node_agent.threads import entered, in_thread
@@ -16,6 +17,7 @@ from pyswarm.errors import Invalid, NotFound, PyswarmError
 from pyswarm.objects import Task
 from pyswarm.plumbing.clock import Clock
 from pyswarm.restic.meter import Meter
+from pyswarm.rules.data.engines import SQLITE
 from pyswarm.rules.databases.dumps.framing import Checksum, DumpHeader
 from pyswarm.rules.databases.dumps.scripts import ERROR_LIMIT, Tools, describe_failure
 from pyswarm.rules.databases.dumps.tools import SUPPORTED, TOOLS
@@ -36,6 +38,7 @@ class DatabaseCommands:
     _runtime: RuntimePort
     _tasks: Callable[[], Mapping[str, Task]]
     """Returns the `Worker`'s tasks by id."""
+    _sqlite: SqliteDumps
     _clock: Clock
 
     def handlers(self) -> Handlers:
@@ -49,6 +52,8 @@ class DatabaseCommands:
         task, tools = self._tasks().get(request.task), TOOLS.get(request.engine)
         if task is None:
             raise NotFound(f"task {request.task} is not on this node")
+        if request.engine == SQLITE.name:
+            return {"version": "", "size": await self._sqlite.dump(task, write), "has_roles": True}
         if tools is None:
             raise Invalid(f"cannot dump {request.engine}: it is not {SUPPORTED}")
         if request.app_only:

@@ -30,7 +30,6 @@ MAX_DIRECTORIES, MAX_NAMES, MAX_HEADERS = 128, 2000, 16
 _NO_DATABASES = ("thumbs.db", ".rdb", ".aof")
 """Windows leaves the first among pictures. Redis's files count only where its server keeps them."""
 _HEAD_SIZE = 16 * 1024
-_SQLITE_MAGIC = b"SQLite format 3\0"
 _SQLITE_VERSION = slice(96, 100)
 """Where the header has the number of the library that wrote last: 3040001 for 3.40.1."""
 _NO_CONTENT = PLACEHOLDERS | {"lost+found"}
@@ -155,7 +154,7 @@ def _read_mark(directory: Path, mark: VersionMark) -> list[str]:
 
 
 def _recognize_file(name: str, head: bytes) -> DatabaseFiles | None:
-    if not head.startswith(_SQLITE_MAGIC):
+    if not head.startswith(engines.SQLITE_MAGIC):
         return DatabaseFiles(engine=engines.EMBEDDED.name) if head and _is_database_name(name) else None
     number = int.from_bytes(head[_SQLITE_VERSION])
     version = f"{number // 1_000_000}.{number // 1000 % 1000}.{number % 1000}"

@@ -85,7 +85,7 @@ class VolumeMoves:
         self._kept = kept
         self.readers = readers
         self._clock = clock
-        self._freezer = freezer
+        self.freezer = freezer
         self._peers = peers
         self._receive_locks = defaultdict[str, asyncio.Lock](asyncio.Lock)
         """One lock per volume, so that an interrupted transfer finishes before anything else touches the
@@ -211,7 +211,7 @@ class VolumeMoves:
 
     def hold(self, hooks: Mapping[str, FreezeHooks], report: Callable[[float], object] = float) -> Freeze:
         """Return a function that pauses the containers which use these volumes; see `VolumeFreezer.hold`."""
-        return partial(self._freezer.hold, hooks, report)
+        return partial(self.freezer.hold, hooks, report)
 
     async def restore(self, name: str, repository: Repository, snapshot: str, number: str = "") -> str:
         """Download a backup next to the data of the volume `name`. A later call to `settle` swaps it into place.

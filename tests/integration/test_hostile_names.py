@@ -145,8 +145,8 @@ class Node:
                 swapper.kill()
 
     def files(self, root: Path, *mounts: BindMount) -> Files:
-        paths = SimpleNamespace(root=root, mounts=mounts)
-        return Files(SimpleNamespace(files=lambda target: nullcontext(paths)))
+        paths = SimpleNamespace(root=root, mounts=mounts, task="")
+        return Files(SimpleNamespace(files=lambda target: nullcontext(paths)), live=None)
 
 
 @pytest.fixture

@@ -14,7 +14,7 @@ from pyswarm.errors import Conflict, Unavailable
 from pyswarm.objects import Service, Task, Volume, volume_name
 from pyswarm.objects.anonymous_volumes import clean_path, mounts_of
 from pyswarm.plumbing.clock import Clock
-from pyswarm.rules.databases.dumps.tools import SUPPORTED, dumpable
+from pyswarm.rules.databases.dumps.tools import SUPPORTED, choose_dumped
 from pyswarm.rules.tasks.states import running
 
 REPORT_WAIT = 60.0
@@ -48,7 +48,7 @@ def plan_dumps(view: View, volumes: Sequence[Volume], now: float) -> DumpPlan:
         if service is None or not service.spec.dump or _is_stopped(service):
             continue
         task = next((task for task in tasks if task.service_id == service.id and running(task)), None)
-        content = dumpable(task.status.contents) if task else None
+        content = choose_dumped(task.status.contents) if task else None
         if task is None:
             plan.obstacles.append(f"cannot dump {name}: it has no running task")
         elif content is None or content.database is None:

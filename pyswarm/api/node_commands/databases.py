@@ -16,7 +16,7 @@ class Dumped(TypedDict):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DumpDatabase(NodeRequest[Dumped]):
-    """Stream a dump in the format of `pyswarm.rules.databases.dumps.framing`."""
+    """Stream a dump in the format of `pyswarm.rules.databases.dumps.framing`, or for SQLite its file."""
 
     verb = "database.dump"
     task: str

@@ -12,10 +12,11 @@ from pyswarm.objects import DatabaseFiles, MountContent, Service, Task
 from pyswarm.plumbing.clock import SystemClock
 from pyswarm.plumbing.concurrency import run_concurrently, until_first
 from pyswarm.rules.data import engines
-from pyswarm.rules.data.contents import contents_of_service
+from pyswarm.rules.data.contents import contents_of_service, server_contents
 from pyswarm.rules.databases.dumps.framing import DumpHeader
+from pyswarm.rules.databases.dumps.recognition import LOADING_SQLITE
 from pyswarm.rules.databases.dumps.scripts import ERROR_LIMIT, Tools, describe_failure
-from pyswarm.rules.databases.dumps.tools import SUPPORTED, TOOLS, dumpable
+from pyswarm.rules.databases.dumps.tools import SUPPORTED, TOOLS, choose_dumped, dumpable
 lazy from pyswarm.client import Client
 
 REPORT_WAIT = 20.0
@@ -55,15 +56,16 @@ class Database:
         return self.tasks[0]
 
 
-async def find_database(client: Client, name: str) -> Database:
-    """Return the database of a service, which need not run. Raises Invalid unless its engine has tools."""
+async def find_database(client: Client, name: str, *, with_sqlite: bool = False) -> Database:
+    """Return the database of a service, which need not run. Raises Invalid unless its engine has tools, or is SQLite
+    and that is allowed."""
     deadline = asyncio.get_running_loop().time() + REPORT_WAIT
     while True:
         service = await client.get(Service, name)
         wanted = await client.tasks([("service", service.id), ("desired-state", "running")])
         tasks = sorted((task for task in wanted if state(task) == "running"), key=lambda task: task.slot)
         contents = [*contents_of_service(service), *(c for task in tasks for c in task.status.contents)]
-        if (content := dumpable(contents)) and content.database:
+        if (content := choose_dumped(contents) if with_sqlite else dumpable(contents)) and content.database:
             return Database(service=service, content=content, files=content.database, tasks=tasks)
         is_known = any(content.database for content in contents)
         if is_known or not any(map(_may_be_initializing, tasks)):
@@ -71,6 +73,10 @@ async def find_database(client: Client, name: str) -> Database:
         if asyncio.get_running_loop().time() > deadline:
             break
         await asyncio.sleep(POLL_INTERVAL)
+    if with_sqlite and tasks and contents and not server_contents(contents):
+        # A report may be ten minutes old, and the node looks again for the dump.
+        files = DatabaseFiles(engine=engines.SQLITE.name)
+        return Database(service=service, content=contents[0], files=files, tasks=tasks)
     raise Invalid(_explain_absence(service, tasks, contents))
 
 
@@ -81,6 +87,8 @@ def _may_be_initializing(task: Task) -> bool:
 def _explain_absence(service: Service, tasks: Sequence[Task], contents: Sequence[MountContent]) -> str:
     name = service.spec.name
     if files := next((content.database for content in contents if content.database), None):
+        if files.engine == engines.SQLITE.name:
+            return f"service {name} has SQLite. {LOADING_SQLITE}"
         return f"service {name} has {engines.describe(files)}, not {SUPPORTED}. {_FOR_OTHER_DATA}"
     if not tasks:
         return f"service {name} has no running task, and no known database: see `pyswarm why {name}`"

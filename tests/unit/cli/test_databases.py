@@ -21,7 +21,7 @@ def plan(swarm, now=float("inf")):
     return swarm.objects(lambda view: plan_dumps(view, list(view.volumes()), now))
 
 
-@pytest.mark.parametrize("title", ["Redis", "Valkey", "SQLite"])
+@pytest.mark.parametrize("title", ["Redis", "Valkey"])
 def test_other_engines_are_refused_with_what_to_do(swarm, project, title):
     deploy(swarm, project, postgres(16), DatabaseFiles(engine=title.lower()))
     before = stack_releases.specs(swarm)
@@ -31,6 +31,13 @@ def test_other_engines_are_refused_with_what_to_do(swarm, project, title):
         assert "pyswarm volume backup" in error
     assert stack_releases.specs(swarm) == before
     assert not (project / "new").exists()
+
+
+def test_sqlite_gets_a_dump_in_backups_and_a_load_says_what_to_do(swarm, project):
+    deploy(swarm, project, postgres(16, **DUMPED), DatabaseFiles(engine="sqlite"))
+    assert [dump.request.engine for dump in plan(swarm).dumps] == ["sqlite"]
+    error = swarm("database", "load", "shop_db", "-i", "dump", code=1).stderr
+    assert "replace the database's file" in " ".join(error.split())
 
 
 def test_a_load_is_refused_if_a_part_of_the_data_is_in_another_mount(swarm, project):

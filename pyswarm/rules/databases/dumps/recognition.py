@@ -18,6 +18,10 @@ Format = Literal["cluster", "database", "archive"]
 """`cluster` creates all databases, `database` fills the one that it is given, and `archive` is not SQL."""
 
 _MONGODB_ARCHIVE = bytes.fromhex("6de29981")
+LOADING_SQLITE = (
+    "To load an SQLite dump, stop the service, and use `pyswarm run` to replace the database's file and to delete its "
+    "`-wal`, `-shm` and `-journal`. `pyswarm volume backup VOLUME` saves the present data first"
+)
 _COMPRESSORS = {b"\x28\xb5\x2f\xfd": "zstd", b"\xfd7zXZ": "xz", b"BZh": "bzip2", b"\x04\x22\x4d\x18": "lz4"}
 _POSTGRESQL_SCRIPT = re.compile(rb"^-- PostgreSQL database (cluster )?dump\r?$", re.MULTILINE)
 _MYSQL_SCRIPT = re.compile(rb"^-- (MySQL|MariaDB) dump ", re.MULTILINE)
@@ -107,6 +111,8 @@ def _explain_unknown(head: bytes) -> str:
         return (
             "the dump was converted to UTF-16, as PowerShell's `>` does: make it again with `--output FILE`"
         )
+    if head.startswith(engines.SQLITE_MAGIC):
+        return f"this is an SQLite database. {LOADING_SQLITE}"
     for magic, program in _COMPRESSORS.items():
         if head.startswith(magic):
             return f"the dump is compressed with {program}: pipe it through `{program} -dc`"

@@ -155,7 +155,7 @@ async def test_symlinks_of_a_running_container_resolve_inside_it(tmp_path: Path)
     (root / "up").symlink_to("..")
     (tmp_path / "outside").touch()
     place = SimpleNamespace(root=root, mounts=())
-    files = Files(SimpleNamespace(files=lambda asked: nullcontext(place)))
+    files = Files(SimpleNamespace(files=lambda asked: nullcontext(place)), live=None)
     assert (await files.stat(Target(), "absolute/own"))["size"] == 5
     assert (await files.stat(Target(), "absolute"))["linkTarget"] == "/etc"
     for path in ("/absolute/passwd", "/up/outside", "../outside"):

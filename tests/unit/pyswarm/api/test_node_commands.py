@@ -133,7 +133,7 @@ def test_each_command_has_exactly_one_handler() -> None:
         VolumeCommands(*[nothing] * 5),
         PreviewCommands(*[nothing] * 5),
         PathCommands(*[nothing] * 3),
-        DatabaseCommands(*[nothing] * 3),
+        DatabaseCommands(*[nothing] * 4),
         DatabaseLogCommands(*[nothing] * 5),
         DockerCommands(Path(), *[nothing] * 3),
         MachineCommands(*[nothing] * 6),
