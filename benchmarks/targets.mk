@@ -23,6 +23,7 @@ bench: ## Run benchmarks/NAME.py: make bench NAME=recovery ARGS=--peer (default:
 # `make bench-X` is `make bench NAME=X`.
 BENCH_TARGETS := \
 	bench-address_change bench-build_steps bench-command bench-compose bench-compose_commands bench-databases \
+	bench-data_protection \
 	bench-deploy bench-docker bench-docker_clients bench-floor bench-freeze bench-idle bench-ingress \
 	bench-lab bench-lab50 bench-largest_requests bench-load bench-log_search bench-many_files bench-network_speed \
 	bench-old_logs bench-page bench-postgres_log bench-project_files bench-recovery bench-releases bench-requests \
