@@ -20,7 +20,7 @@ from pathlib import Path
 
 from benchmarks.databases import DATA, Measurements, run_in
 from benchmarks.rounds import in_turn, report
-from node_agent.volumes.copy import MIRROR
+from node_agent.volumes.mirror import MIRROR
 from pyswarm.restic.repository import Repository
 from pyswarm.rules.volumes.backup_rules import data_location, data_secret
 from tests.databases import images

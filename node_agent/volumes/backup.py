@@ -1,13 +1,13 @@
 """Back up, list, verify and restore volumes with restic, or export them as tar archives.
 
-A backup first copies the volumes into a local scratch directory, pausing their containers briefly to get a consistent
-snapshot. restic then uploads that copy while the containers run. The restic repository can be on S3, on an SFTP server
-or in a directory. Old backups are deleted according to the volume's retention policy (`keep`).
+A backup pauses the volumes' containers once, to get a consistent snapshot (see `backup_uploads`). The restic repository
+can be on S3, on an SFTP server or in a directory. Old backups are deleted according to the volume's `keep`.
 """
 
 import asyncio
 import json
 import re
+from collections import Counter, defaultdict
 from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Iterable, Mapping, Sequence
 from contextlib import AsyncExitStack, aclosing, asynccontextmanager, contextmanager
 from dataclasses import dataclass, field, replace
@@ -18,20 +18,36 @@ from typing import Any
 from node_agent.command_exchange import Exchange
 from node_agent.threads import in_thread
 from node_agent.volumes import disk
-from node_agent.volumes.copy import MIRROR, Freeze, VolumeSender, mirror
+from node_agent.volumes.backup_listing import (
+    HOST,
+    MEMBER,
+    PROVISIONAL,
+    SERIES,
+    STACK,
+    Entry,
+    Listing,
+    draft_tag,
+    has_predecessor,
+    select_own,
+    select_visible,
+)
+from node_agent.volumes.backup_uploads import CopyUpload, LiveUpload, Source, Upload
+from node_agent.volumes.checksums import compute_checksum
+from node_agent.volumes.copy import Freeze, VolumeSender
 from node_agent.volumes.kept import KeptVolumes
-from node_agent.volumes.programs import shell
+from node_agent.volumes.mirror import MIRROR, mirror
 from node_agent.volumes.store import remove_tree
 from pyswarm.api.node_commands import Backup, BackupsPruned, BackupsRequest, Transfer, Verified
-from pyswarm.docker.time_parsing import parse_rfc3339
-from pyswarm.errors import Invalid, NotFound
+from pyswarm.errors import Invalid, NoSpace, NotFound
 from pyswarm.plumbing.clock import RandomIds
-from pyswarm.plumbing.concurrency import run_concurrently
+from pyswarm.plumbing.concurrency import both, run_all, run_concurrently, unbroken
+from pyswarm.plumbing.grouping import group_by
 from pyswarm.restic.meter import Meter
 from pyswarm.restic.repository import (
     Repository,
     forget_arguments,
     prepare_repository,
+    read_snapshot,
     run_restic,
 )
 from pyswarm.rules.backups.retention import (
@@ -42,44 +58,13 @@ from pyswarm.rules.backups.retention import (
     select_kept_times,
     select_log_bases,
 )
-from pyswarm.rules.backups.series import descends_from, own_ids, same_writer
 from pyswarm.rules.volumes.backup_rules import choose_backup
 
 DUMPS = "dumps"
 """The directory beside a backup's `MIRROR` that has its database dumps, each under its service's name."""
-_HOST = ("--host", "pyswarm")
+_MAX_UPLOADS = 2
+"""How many restics of a node write to one repository at once. Each holds its index in memory."""
 _FULL_ID = re.compile("[0-9a-f]{64}")
-_SERIES = "pyswarm:series="
-"""Prefix of the restic tag that holds a backup's series. The series identifies the volume that was backed up, which
-distinguishes its backups from those of an earlier volume with the same name. The colon in the tag prevents confusion
-with a volume name, which never contains one.
-"""
-_CHECKSUM = "pyswarm:checksum="
-"""Prefix of the tag that holds the checksum of the content passed to restic."""
-_STACK = "pyswarm:stack="
-"""Prefix of the tag that holds the volume's stack, in a repository that all stacks share."""
-_MEMBER = "pyswarm:member="
-"""Prefix of the tags that each name one volume of `Backup.group`."""
-_PROVISIONAL = "pyswarm:provisional"
-"""The restic tag that makes a restore of the `latest` backup skip the tagged backup.
-
-When a volume is created with the name of an earlier volume that still has backups in the repository, the new volume's
-backups get this tag. Otherwise they would become `latest`, although the user may still want to restore the earlier
-volume's data.
-"""
-_CONTENT = r"""
-cd "$1"
-{
-    find . ! -type s -printf '%y %m %U %G %l %p\0' | sort -z --buffer-size=32M
-    find . -type f -print0 | sort -z --buffer-size=32M | xargs -0 -r b2sum -z
-} | b2sum --length=128
-"""
-"""A script that prints a checksum of all names, types, owners, modes, link targets and file contents in a directory."""
-
-
-_Entry = Mapping[str, Any]  # Any: restic's JSON
-_Listing = Mapping[str, Sequence[_Entry]]
-"""A repository's snapshots of volumes, under each of their tags."""
 _Access = tuple[str, str]
 """A repository's location and secret."""
 
@@ -125,7 +110,7 @@ class _Opened:
     """A repository that this node has unlocked and checked in a round."""
 
     round: str
-    listing: _Listing | None = None
+    listing: Listing | None = None
 
 
 def backups_of(request: BackupsRequest[Any]) -> Repository:
@@ -161,6 +146,9 @@ class VolumeBackups:
         self._kept = kept
         self._meters: dict[str, Meter] = {}
         self._opened: dict[_Access, _Opened] = {}
+        self._turns = defaultdict[_Access, asyncio.Semaphore](lambda: asyncio.Semaphore(_MAX_UPLOADS))
+        self._copied = Counter[str]()
+        """The bytes that the temporary copies of each round take."""
 
     def progress(self, name: str) -> Transfer | None:
         return meter.read() if (meter := self._meters.get(name)) else None
@@ -184,38 +172,92 @@ class VolumeBackups:
         """
         round = RandomIds().new_id()
         jobs = [replace(job, round=job.round or round) for job in jobs]
-        meter, pace, timestamp = meter or Meter(), pace or Pace(), datetime.now(UTC)
+        meter, pace = meter or Meter(), pace or Pace()
 
-        @asynccontextmanager
-        async def paced_freeze() -> AsyncGenerator[None]:
-            nonlocal timestamp
-            await pace.report({})
-            await pace.wait()
-            async with freeze() as saved_at:
-                yield
-                # The backup has every write before this time, and none after it.
-                timestamp = datetime.fromtimestamp(saved_at, UTC) if saved_at else datetime.now(UTC)
-            await pace.report({"at": timestamp.timestamp()})
+        async with (
+            self._scratch(len(jobs)) as directories,
+            self._choosing(jobs, directories, meter) as uploads,
+        ):
+            live = [upload for upload in uploads if isinstance(upload, LiveUpload)]
+            copies = [upload for upload in uploads if upload not in live]
+            tags: dict[Upload, Sequence[str]] = {}
 
-        async with self._scratch(len(jobs)) as directories:
-            for job in jobs:
-                await self._open(job)  # fail before pausing containers if the repository is unreachable
-            for job, directory in zip(jobs, directories, strict=True):
-                if job.write_dumps:
-                    await in_thread((directory / DUMPS).mkdir)
-                    await job.write_dumps(directory / DUMPS, meter)
-            await self._mirror(
-                [(job.data, each) for job, each in zip(jobs, directories, strict=True)], paced_freeze
-            )
-            await pace.wait()
+            async def open_repositories() -> None:
+                for job, upload in zip(jobs, uploads, strict=True):
+                    await self._open(job)
+                    tags[upload] = await self._make_tags(job)
+
+            async def copy() -> None:
+                for job, directory in zip(jobs, directories, strict=True):
+                    if job.write_dumps:
+                        await in_thread((directory / DUMPS).mkdir)
+                        await job.write_dumps(directory / DUMPS, meter)
+                await run_all(upload.prepare() for upload in copies)
+
             try:
-                return [
-                    await self._upload(job, each, timestamp, meter)
-                    for job, each in zip(jobs, directories, strict=True)
-                ]
+                if live:  # first, because a draft may take hours, during which a copy would grow old
+                    await open_repositories()
+                    await run_all(upload.prepare() for upload in live)
+                await both(open_repositories(), copy())  # nothing is paused for an unreachable repository
+                await pace.report({})
+                await pace.wait()
+                moment = await _capture(tags, freeze)
+                await pace.report({"at": moment.timestamp()})
+                await pace.wait()
+                async with run_concurrently(*map(self._finish, jobs, uploads, strict=True)) as snapshots:
+                    return [await snapshot for snapshot in snapshots]
             except BaseException:  # the repository may be gone or damaged, or have a stale lock
                 self._close(jobs)
                 raise
+
+    @asynccontextmanager
+    async def _choosing(
+        self, jobs: Sequence[BackupJob], directories: Sequence[Path], meter: Meter
+    ) -> AsyncGenerator[Sequence[Upload]]:
+        """Provide each job's upload. The smallest volumes get copies, as far as the disk has room.
+
+        Raises NoSpace if only the round's other copies are in the way, so that the leader has them made in turn."""
+        sizes = [await self._measure_copy(job.data) for job in jobs]
+        round, held, copied = jobs[0].round, 0, set[int]()
+        for index in sorted(range(len(jobs)), key=sizes.__getitem__):
+            need = held + sizes[index]
+            try:
+                await self._make_room(need)
+            except NoSpace:
+                if need <= self._copied[round] + await in_thread(disk.available, self._root):
+                    raise
+                break
+            held = need
+            copied.add(index)
+        sources = (
+            Source(
+                repository=job.repository,
+                data=job.data,
+                directory=directory,
+                others=(DUMPS,) if job.write_dumps else (),
+                state=self._root.parent,
+                meter=meter.add_part(),
+            )
+            for job, directory in zip(jobs, directories, strict=True)
+        )
+        self._copied += Counter({round: held})
+        try:
+            yield [CopyUpload(s) if index in copied else LiveUpload(s) for index, s in enumerate(sources)]
+        finally:
+            self._copied -= Counter({round: held})
+
+    async def _measure_copy(self, data: Path) -> int:
+        return 0 if await asyncio.to_thread(disk.can_clone, data, self._root) else await disk.usage(data)
+
+    async def _make_room(self, need: int) -> None:
+        if need:
+            await disk.make_space(
+                self._root, need, "the backup's temporary copy on the home node", self._kept
+            )
+
+    async def _finish(self, job: BackupJob, upload: Upload) -> str:
+        async with self._turns[_access(job.repository)]:
+            return await upload.finish()
 
     async def _open(self, job: BackupJob) -> _Opened:
         """Unlock and check the repository, or create it, unless the job's round has done so."""
@@ -241,44 +283,22 @@ class VolumeBackups:
         opened = await self._open(job)
         if opened.listing is None:
             opened.listing = await self._list_snapshots(job.repository)
-        return _select_visible(opened.listing, job.repository)
+        return select_visible(opened.listing, job.repository)
 
-    async def _mirror(self, volumes: Sequence[tuple[Path, Path]], freeze: Freeze) -> None:
-        if not await asyncio.to_thread(disk.has_reflinks, self._root):
-            need = sum([await disk.usage(data) for data, _ in volumes])
-            await disk.make_space(
-                self._root, need, "the backup's temporary copy on the home node", self._kept
-            )
-        await mirror(volumes, freeze)
-
-    async def _upload(self, job: BackupJob, directory: Path, timestamp: datetime, meter: Meter) -> str:
+    async def _make_tags(self, job: BackupJob) -> Sequence[str]:
         repository = job.repository
-        tags = ["--tag", _CHECKSUM + await _checksum(directory / MIRROR)]
+        tags = [repository.volume, SERIES + repository.series, *(MEMBER + member for member in job.group)]
         if repository.stack:
-            tags += ["--tag", _STACK + repository.stack]
+            tags.append(STACK + repository.stack)
         if job.generation:
-            tags += ["--tag", GENERATION_TAG + job.generation]
+            tags.append(GENERATION_TAG + job.generation)
         if job.log_mark:
-            tags += ["--tag", LOG_TAG + job.log_mark]
-        for member in job.group:
-            tags += ["--tag", _MEMBER + member]
+            tags.append(LOG_TAG + job.log_mark)
         if job.requested:
-            tags += ["--tag", REQUESTED_TAG]
-        if job.provisional and _has_predecessor(await self.list_in_round(job), repository.series):
-            tags += ["--tag", _PROVISIONAL]
-        # --force reads every file: a write through mmap can leave both size and mtime unchanged.
-        options = (
-            "--json",
-            "--force",
-            f"--time={timestamp:%Y-%m-%d %H:%M:%S.%f}",
-            *_HOST,
-            f"--tag={repository.volume},{_SERIES}{repository.series}",
-            *tags,
-        )
-        meter.phase = "uploading"
-        paths = (MIRROR, DUMPS) if job.write_dumps else (MIRROR,)
-        output = await self._run(repository, directory, "backup", *options, *paths, meter=meter)
-        return str(json.loads(output.strip().splitlines()[-1])["snapshot_id"])
+            tags.append(REQUESTED_TAG)
+        if job.provisional and has_predecessor(await self.list_in_round(job), repository.series):
+            tags.append(PROVISIONAL)
+        return tags
 
     async def prune(self, *groups: Sequence[Retention], pace: Pace | None = None) -> BackupsPruned:
         """Delete the groups' expired backups, except those that the leader spares through `pace`. restic lists and
@@ -289,20 +309,18 @@ class VolumeBackups:
         """
         self._close(volume for group in groups for volume in group)
         pace, now = pace or Pace(), datetime.now(UTC).timestamp()
-        listed, errors = await self._list_series([g for g in groups if any(volume.keep for volume in g)])
+        listed, expired, errors = await self._list_series(
+            [g for g in groups if any(volume.keep for volume in g)]
+        )
         kept = [_select_kept(group, now) for group in listed]
         wanted = _list_kept(listed, kept)
         await pace.report({"wanted": wanted})
         spared = {id[:8] for id in await pace.wait()}  # the leader has short ids
-        expired: dict[_Access, list[tuple[Repository, str]]] = {}
         for group, times in zip(listed, kept, strict=True):
             times.update(s.time for _, snapshots in group for s in snapshots if s.id[:8] in spared)
             for volume, snapshots in group:
-                for snapshot in (s for s in snapshots if s.time not in times):
-                    expired.setdefault(_access(volume.repository), []).append(
-                        (volume.repository, snapshot.id)
-                    )
-        for entries in expired.values():
+                expired += [(volume.repository, s.id) for s in snapshots if s.time not in times]
+        for entries in group_by(expired, lambda entry: _access(entry[0])).values():
             try:
                 await self._run(entries[0][0], self._root, *forget_arguments([id for _, id in entries]))
             except Invalid as error:
@@ -312,9 +330,10 @@ class VolumeBackups:
 
     async def _list_series(
         self, groups: Sequence[Sequence[Retention]]
-    ) -> tuple[Sequence[_ListedGroup], dict[str, str]]:
-        """Return the groups with their own backups, and by a volume's name why its group is not among them."""
-        listings, failures = dict[_Access, _Listing](), dict[_Access, str]()
+    ) -> tuple[Sequence[_ListedGroup], list[tuple[Repository, str]], dict[str, str]]:
+        """Return the groups with their own backups, the ids of their drafts, and by a volume's name why its group is
+        not among them."""
+        listings, failures = dict[_Access, Listing](), dict[_Access, str]()
         for access, repository in {_access(v.repository): v.repository for g in groups for v in g}.items():
             try:
                 listings[access] = await self._list_snapshots(repository)
@@ -325,14 +344,16 @@ class VolumeBackups:
             if cause := next(filter(None, (failures.get(_access(v.repository)) for v in group)), ""):
                 errors |= {volume.repository.volume: cause for volume in group}
             else:
-                listed.append(
-                    [(v, _select_own(listings[_access(v.repository)], v.repository)) for v in group]
-                )
-        return listed, errors
+                listed.append([(v, select_own(listings[_access(v.repository)], v.repository)) for v in group])
+        repositories = [volume.repository for group in listed for volume, _ in group]
+        drafts = [
+            (r, draft["id"]) for r in repositories for draft in listings[_access(r)].get(draft_tag(r), ())
+        ]
+        return listed, drafts, errors
 
-    async def _list_snapshots(self, repository: Repository, *selection: str) -> _Listing:
-        arguments = ("snapshots", "--no-lock", "--json", *_HOST, *selection)
-        listing: dict[str, list[_Entry]] = {}
+    async def _list_snapshots(self, repository: Repository, *selection: str) -> Listing:
+        arguments = ("snapshots", "--no-lock", "--json", *HOST, *selection)
+        listing: dict[str, list[Entry]] = {}
         for entry in json.loads(await self._run(repository, Path("/"), *arguments) or "[]") or ():
             for tag in set(entry.get("tags") or ()):
                 listing.setdefault(tag, []).append(entry)
@@ -341,7 +362,8 @@ class VolumeBackups:
     async def archive(self, volumes: Mapping[str, Path], freeze: Freeze) -> AsyncGenerator[tuple[str, bytes]]:
         """Yield a tar archive of each volume in turn, all from one snapshot, as (volume name, chunk) pairs."""
         async with self._scratch(len(volumes)) as directories:
-            await self._mirror(list(zip(volumes.values(), directories, strict=True)), freeze)
+            await self._make_room(sum([await self._measure_copy(data) for data in volumes.values()]))
+            await mirror(list(zip(volumes.values(), directories, strict=True)), freeze)
             for name, directory in zip(volumes, directories, strict=True):
                 async with aclosing(
                     VolumeSender(directory / MIRROR, directory / "archive").send("1")
@@ -358,7 +380,8 @@ class VolumeBackups:
         Returns the backup's series id. All backups of one volume share this id, which tells them apart from those of an
         earlier volume with the same name.
         """
-        async with self._restored(repository, snapshot, meter, f"--exclude=/{DUMPS}") as (backup, tree, _):
+        backup, size = await self._choose_and_measure(repository, snapshot)
+        async with self._restored(repository, backup, size, meter, f"--exclude=/{DUMPS}") as tree:
             await asyncio.to_thread(remove_tree, target)
             await in_thread(target.parent.mkdir, parents=True, exist_ok=True)
             await in_thread(tree.rename, target)
@@ -366,19 +389,22 @@ class VolumeBackups:
 
     async def verify(self, repository: Repository, snapshot: str) -> Verified:
         """Restore a backup to a scratch directory and compare it with the checksum taken when it was made. Raises
-        Invalid if it cannot be restored or differs."""
-        async with self._restored(repository, snapshot) as (backup, tree, size):
-            if backup["checksum"] and backup["checksum"] != await _checksum(tree):
-                raise Invalid(
-                    f"backup {backup['id'][:8]} is damaged: it restores different content than the volume had"
-                )
+        Invalid if it cannot be restored or differs. Without room for that, all its data is read and discarded."""
+        backup, size = await self._choose_and_measure(repository, snapshot)
+        try:
+            async with self._restored(repository, backup, size) as tree:
+                if backup["checksum"] and backup["checksum"] != await compute_checksum(tree):
+                    raise Invalid(
+                        f"backup {backup['id'][:8]} is damaged: it restores different content than the volume had"
+                    )
+        except NoSpace:
+            await read_snapshot(repository, backup["id"])
         return {"backup": backup, "size": size}
 
     @asynccontextmanager
     async def _restored(
-        self, repository: Repository, snapshot: str, meter: Meter | None = None, *options: str
-    ) -> AsyncGenerator[tuple[Backup, Path, int]]:
-        backup, size = await self._choose_and_measure(repository, snapshot)
+        self, repository: Repository, backup: Backup, size: int, meter: Meter | None = None, *options: str
+    ) -> AsyncGenerator[Path]:
         async with self._scratch(1) as (directory,):
             await disk.make_space(directory, size, f"the restore of backup {backup['id'][:8]}", self._kept)
             if meter:
@@ -396,8 +422,8 @@ class VolumeBackups:
                 meter=meter,
             )
             if not await in_thread(_is_real_directory, directory / MIRROR):
-                raise NotFound(f"backup {snapshot!r} does not contain volume {repository.volume}")
-            yield backup, directory / MIRROR, size
+                raise NotFound(f"backup {backup['id'][:8]} does not contain volume {repository.volume}")
+            yield directory / MIRROR
 
     async def _choose_and_measure(self, repository: Repository, snapshot: str) -> tuple[Backup, int]:
         """Return the backup and its size in bytes. Each restic command first derives the key, which takes about half a
@@ -415,7 +441,7 @@ class VolumeBackups:
     async def list(self, repository: Repository) -> Sequence[Backup]:
         """Return the backups of the volume named `repository.volume`, oldest first. They include the backups of any
         earlier volume that had the same name, unless it was outside this volume's stack."""
-        return _select_visible(await self._list_snapshots(repository, "--tag", repository.volume), repository)
+        return select_visible(await self._list_snapshots(repository, "--tag", repository.volume), repository)
 
     @asynccontextmanager
     async def _scratch(self, count: int) -> AsyncGenerator[Sequence[Path]]:
@@ -436,33 +462,25 @@ class VolumeBackups:
         return await run_restic(repository, self._root.parent / "restic", directory, *arguments, meter=meter)
 
 
+async def _capture(tags: Mapping[Upload, Sequence[str]], freeze: Freeze) -> datetime:
+    """Capture the uploads in one pause. They have every write before the time that is returned, and none after it."""
+    try:
+        async with freeze() as saved_at:
+            moment = datetime.fromtimestamp(saved_at, UTC) if saved_at else datetime.now(UTC)
+            await run_all(upload.capture(moment, own) for upload, own in tags.items())
+    except BaseException:
+        await unbroken(run_all(upload.withdraw() for upload in tags if isinstance(upload, LiveUpload)))
+        raise
+    return moment
+
+
 def _is_real_directory(path: Path) -> bool:
     """Whoever can write to the repository can put a symlink in the volume's place, which a container would mount."""
     return not path.is_symlink() and path.is_dir()
 
 
-def _is_visible(snapshot: Mapping[str, Any], repository: Repository) -> bool:
-    """A stack's volume reaches that stack's backups, and its own from before it joined a stack."""
-    if not repository.stack:
-        return True
-    if stacks := [tag for tag in snapshot["tags"] if tag.startswith(_STACK)]:
-        return stacks == [_STACK + repository.stack]
-    own, series = repository.series, _backup(snapshot)["series"]
-    return bool(series) and (same_writer(own, series) or descends_from(own, series))
-
-
 def _access(repository: Repository) -> _Access:
     return repository.to, repository.secret
-
-
-def _select_visible(listing: _Listing, repository: Repository) -> Sequence[Backup]:
-    visible = (entry for entry in listing.get(repository.volume, ()) if _is_visible(entry, repository))
-    return sorted(map(_backup, visible), key=lambda backup: backup["time"])
-
-
-def _select_own(listing: _Listing, repository: Repository) -> Sequence[Snapshot]:
-    tags = {_SERIES + id for id in own_ids(repository.series)}
-    return [Snapshot.parse(e) for e in listing.get(repository.volume, ()) if not tags.isdisjoint(e["tags"])]
 
 
 def _select_kept(group: _ListedGroup, now: float) -> set[float]:
@@ -480,28 +498,3 @@ def _list_kept(groups: Sequence[_ListedGroup], kept: Sequence[set[float]]) -> Ma
         for group, times in zip(groups, kept, strict=True)
         for volume, snapshots in group
     }
-
-
-def _has_predecessor(backups: Sequence[Backup], series: str) -> bool:
-    """Return whether another volume of this name came first. One that came later does not make `series` provisional."""
-    own = [each for each in backups if each["series"] == series]
-    return len(own) < len(backups) and all(each["provisional"] for each in own)
-
-
-def _backup(snapshot: Mapping[str, Any]) -> Backup:
-    def tag(prefix: str) -> str:
-        return next((each.removeprefix(prefix) for each in snapshot["tags"] if each.startswith(prefix)), "")
-
-    return {
-        "id": snapshot["id"],
-        "time": parse_rfc3339(snapshot["time"]),
-        "series": tag(_SERIES),
-        "checksum": tag(_CHECKSUM),
-        "log_mark": tag(LOG_TAG),
-        "provisional": _PROVISIONAL in snapshot["tags"],
-        "group": [text.removeprefix(_MEMBER) for text in snapshot["tags"] if text.startswith(_MEMBER)],
-    }
-
-
-async def _checksum(tree: Path) -> str:
-    return (await shell(_CONTENT, tree)).split()[0].decode()

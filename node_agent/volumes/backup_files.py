@@ -8,7 +8,7 @@ from pathlib import Path, PurePosixPath
 from typing import Any
 
 from node_agent.volumes.backup import DUMPS, VolumeBackups
-from node_agent.volumes.copy import MIRROR
+from node_agent.volumes.mirror import MIRROR
 from pyswarm.api.node_commands import Backup, Extracted
 from pyswarm.docker.time_parsing import parse_rfc3339
 from pyswarm.errors import Invalid, NotFound

@@ -3,6 +3,7 @@
     blocks.py pack  SOURCE WORK MANIFESTS COMMAND...        write records to stdout, then exec COMMAND
     blocks.py apply TARGET RESERVE COMMAND...               apply records from stdin, then exec COMMAND
     blocks.py clone SOURCE NAMES TARGET                     reflink files into another tree
+    blocks.py copy  SOURCE WORK TARGET RESERVE              create or update local copies of the large files
 
 A volume transfer is one stream: first these records, which hold the changed blocks, then a tar archive of the other
 files. COMMAND is the tar command that writes or reads that archive. For each large file the sender keeps a manifest,
@@ -65,11 +66,11 @@ def pack(source: Path, work: Path, manifests: Path, out: BinaryIO) -> None:
     manifests.mkdir(exist_ok=True)
     if known := {entry.name for entry in manifests.iterdir()}:
         for replaced in (work / "gone", work / "names"):  # the receiver removes these, or tar replaces them
-            for key in known.intersection(map(_key, _names(replaced))):
+            for key in known.intersection(map(_key, read_names(replaced))):
                 (manifests / key).unlink(missing_ok=True)
-    for name in _names(work / "directories"):
+    for name in read_names(work / "directories"):
         _write_record(out, _DIRECTORY, name)
-    for name in _names(work / "large"):
+    for name in read_names(work / "large"):
         with _naming_file(name, "read"), _open_regular(source, name) as file:
             if file is not None:
                 _pack_file(file, name, manifests / _key(name), out)
@@ -124,7 +125,7 @@ def _key(name: bytes) -> str:
 
 def clone(source: Path, names: Path, target: Path) -> None:
     """Reflink the named files into `target`, with their attributes."""
-    for name in _names(names):
+    for name in read_names(names):
         with _naming_file(name, "cloned"), _open_regular(source, name) as file:
             if file is not None:
                 with _create_file(target, name) as copy:
@@ -142,9 +143,8 @@ def apply(target: Path, reserve: int, stream: int) -> None:
     require_space = partial(_require_space, target, reserve)
     while (record := _get(stream))[0] != _END:
         kind, payload = record
-        if kind == _DIRECTORY:  # tar sets a directory's extended attributes, but never removes one
-            with suppress(FileNotFoundError, NotADirectoryError), _directory(target, payload) as directory:
-                _clear_xattrs(directory)
+        if kind == _DIRECTORY:
+            _reset_directory(target, payload)
         else:
             header = json.loads(payload)
             name = bytes.fromhex(header["name"])
@@ -156,6 +156,12 @@ def apply(target: Path, reserve: int, stream: int) -> None:
                 if header["patch"] and _checksum(file) != closing["checksum"]:
                     raise Diverged(f"the replica of {os.fsdecode(name)} differs from the original")
                 _set_attributes(file, closing)
+
+
+def _reset_directory(root: Path, name: bytes) -> None:
+    """Remove a directory's extended attributes, because tar sets them but never removes one."""
+    with suppress(FileNotFoundError, NotADirectoryError), _directory(root, name) as directory:
+        _clear_xattrs(directory)
 
 
 def _apply_blocks(file: int, size: int, stream: int, require_space: Callable[[int], None]) -> Attributes:
@@ -222,6 +228,51 @@ def _write(file: int, data: memoryview, offset: int) -> None:
     while data:
         count = os.pwrite(file, data, offset)
         data, offset = data[count:], offset + count
+
+
+# ------------------------------------------------------------------------------------------------ local copies
+
+
+def copy_locally(source: Path, work: Path, target: Path, reserve: int) -> None:
+    """Do what `pack` and `apply` do together, for a `target` on this machine that nothing else uses."""
+    for name in read_names(work / "directories"):
+        _reset_directory(target, name)
+    for name in read_names(work / "large"):
+        with _naming_file(name, "copied"), _open_regular(source, name) as file:
+            if file is not None:
+                with _open_or_create(target, name) as copy:
+                    _make_equal(file, copy, partial(_require_space, target, reserve))
+                    _set_attributes(copy, _attributes(file))
+
+
+@contextmanager
+def _open_or_create(root: Path, name: bytes) -> Generator[int]:
+    """Open a file for changes. One with several names is replaced, because the others must keep their content."""
+    with _open_regular(root, name, os.O_RDWR) as old:
+        if old is not None and os.fstat(old).st_nlink == 1:
+            yield old
+            return
+    with _create_file(root, name) as new:
+        yield new
+
+
+def _make_equal(file: int, copy: int, require_space: Callable[[int], None]) -> None:
+    """Reflink a file, or else write the chunks that the copy lacks or that differ. Comparing is faster than writing."""
+    size = os.fstat(file).st_size
+    os.ftruncate(copy, size)
+    with suppress(OSError):  # no reflinks on this file system
+        fcntl.ioctl(copy, FICLONE, file)
+        return
+    for start, end, is_data in _chunks(file, size):
+        if _seek(copy, start, os.SEEK_DATA, size) < end:
+            if (data := os.pread(file, end - start, start)) != os.pread(copy, end - start, start):
+                _write(copy, memoryview(data), start)
+        elif is_data:
+            require_space(end - start)
+            offset = os.lseek(copy, start, os.SEEK_SET)
+            # Unlike copy_file_range, sendfile also works between file systems. It returns 0 if the file has shrunk.
+            while offset < end and (count := os.sendfile(copy, file, offset, end - offset)):
+                offset += count
 
 
 # ------------------------------------------------------------------------------------------------ hashing
@@ -303,7 +354,7 @@ def _seek(file: int, start: int, whence: int, size: int) -> int:
 # ------------------------------------------------------------------------------------------------ files
 
 
-def _names(file: Path) -> Iterator[bytes]:
+def read_names(file: Path) -> Iterator[bytes]:
     """Yield the NUL-terminated names in a file."""
     with file.open("rb") as names:
         rest = b""
@@ -438,6 +489,9 @@ def main(arguments: Sequence[str]) -> int:
                 apply(Path(target), int(reserve), 0)
             case ["clone", source, names, target]:
                 clone(Path(source), Path(names), Path(target))
+                return 0
+            case ["copy", source, work, target, reserve]:
+                copy_locally(Path(source), Path(work), Path(target), int(reserve))
                 return 0
             case _:
                 raise ValueError(f"unknown arguments: {arguments}")

@@ -9,7 +9,8 @@ from pathlib import Path
 
 from node_agent.threads import in_thread
 from node_agent.volumes import disk
-from node_agent.volumes.copy import MIRROR, Freeze, mirror
+from node_agent.volumes.copy import Freeze, flush
+from node_agent.volumes.mirror import MIRROR, mirror
 from node_agent.volumes.programs import shell
 from node_agent.volumes.store import LocalVolume, VolumeStore, remove_tree
 from pyswarm.docker.human import decimal_size
@@ -61,6 +62,7 @@ async def copy_volumes(root: Path, copies: Mapping[str, str], freeze: Freeze) ->
         for name in copies:
             await in_thread((scratch / name).mkdir, mode=0o700, parents=True)
         await mirror([(store.data(name), scratch / name) for name in copies], partial(_briefly, freeze))
+        await flush(scratch)
         await unbroken(asyncio.to_thread(_keep, store, scratch, copies))
     finally:
         await unbroken(asyncio.to_thread(remove_tree, scratch))

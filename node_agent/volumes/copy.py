@@ -53,7 +53,6 @@ Piece = tuple[str, bytes]
 GONE = "gone"
 """The name of the transfer's first part, which lists the NUL-terminated names of the files to remove."""
 TAR = "tar"
-MIRROR = "volume"
 CHUNK = 256 * 1024
 MAX_KEPT_PASSES = 8
 """Number of past transfers (passes) whose file lists the sender keeps, as a base for incremental transfers."""
@@ -288,7 +287,7 @@ class VolumeSender:
         staged, clones = prepared.work / "staged", prepared.work / "clones"
         cloned = reflinks and prepared.manifests is not None
         if cloned:
-            await clone_large_files(prepared, clones)
+            await _clone_large_files(prepared, clones)
         async with aclosing(
             self._stream(replace(prepared, manifests=None) if cloned else prepared)
         ) as stream:
@@ -384,7 +383,7 @@ class VolumeSender:
                 await end
 
 
-async def clone_large_files(prepared: Pass, target: Path) -> None:
+async def _clone_large_files(prepared: Pass, target: Path) -> None:
     """Reflink a transfer's large files into the directory `target`, which must be on the same file system as the
     volume."""
     await in_thread(target.mkdir, mode=0o700, exist_ok=True)
@@ -477,10 +476,14 @@ class VolumeReceiver:
             await asyncio.to_thread(empty_directory, self._data)
 
     async def extract(self, archive: Stream) -> None:
-        """Extract a transfer's tar archive from a pipe. Raises Invalid with tar's error."""
+        """Extract a transfer's tar archive from a pipe, and sync it to the disk. Raises Invalid with tar's error."""
+        await self.unpack(archive)
+        await flush(self._data)
+
+    async def unpack(self, archive: Stream) -> None:
+        """Like `extract`, without the sync."""
         async with await self._extracting(archive) as tar:
             await wait_for_success(tar, conflict=DIVERGED)
-        await flush(self._data)
 
     async def remove(self) -> None:
         """Delete the files that the sender has listed as removed."""
@@ -509,40 +512,6 @@ async def clone_links(source: Path, target: Path) -> None:
         await unbroken(asyncio.to_thread(link_tree, source, target))
     except OSError as error:
         raise Invalid(f"cannot link the files of the volume's previous copy: {error}") from error
-
-
-async def mirror(volumes: Sequence[tuple[Path, Path]], freeze: Freeze) -> None:
-    """Make a local copy of each volume from one consistent snapshot.
-
-    `volumes` holds pairs of a volume's data directory and an empty directory on the same file system; the
-    copy goes to `<directory>/volume`. Most data is copied before the containers are paused, so that the pause
-    covers only the last changes.
-    """
-    senders = [VolumeSender(data, directory / "sent", blocks=True) for data, directory in volumes]
-    for sender, (_, directory) in zip(senders, volumes, strict=True):
-        async with sender.prepare_pass("1") as prepared:
-            await _receive_locally(sender, prepared, directory)
-    async with snapshot(
-        [PassRequest(sender=each, number="2", since="1") for each in senders], freeze
-    ) as passes:
-        for sender, prepared, (_, directory) in zip(senders, passes, volumes, strict=True):
-            await _receive_locally(sender, prepared, directory)
-
-
-async def _receive_locally(sender: VolumeSender, prepared: Pass, directory: Path) -> None:
-    """Apply a prepared transfer to the local directory `<directory>/volume`. If the file system supports reflinks,
-    large files are cloned and never read.
-    """
-    receiver = VolumeReceiver(directory / MIRROR, directory / "receiving", blocks=True)
-    await receiver.prepare(whole=prepared.whole)
-    if prepared.manifests is not None and await asyncio.to_thread(disk.has_reflinks, directory):
-        await in_thread((prepared.work / "gone").replace, receiver.gone)
-        await receiver.remove()
-        await clone_large_files(prepared, directory / MIRROR)
-        for done in ("gone", "large"):
-            await in_thread((prepared.work / done).write_bytes, b"")
-    async with aclosing(sender.pieces(prepared)) as pieces:
-        await receiver.receive(pieces, whole=False)
 
 
 async def flush(directory: Path) -> None:

@@ -23,10 +23,15 @@ def reserve(directory: Path) -> int:
     return full_disk.reserved_for_services(disk.f_blocks * disk.f_frsize)
 
 
+def available(directory: Path) -> int:
+    """Return the free bytes beyond those that are reserved for services, which may be negative."""
+    disk = os.statvfs(directory)
+    return disk.f_bavail * disk.f_frsize - reserve(directory)
+
+
 def is_nearly_full(directory: Path) -> bool:
     """Return whether no more than the space that is reserved for services is left, or no inodes."""
-    disk = os.statvfs(directory)
-    return disk.f_bavail * disk.f_frsize <= reserve(directory) or full_disk.is_full(directory)
+    return available(directory) <= 0 or full_disk.is_full(directory)
 
 
 def require_space(directory: Path, need: int, purpose: str) -> None:
@@ -45,8 +50,7 @@ async def make_space(directory: Path, need: int, purpose: str, kept: KeptVolumes
 
     Raises NoSpace otherwise.
     """
-    disk = await in_thread(os.statvfs, directory)
-    short = need + await in_thread(reserve, directory) - disk.f_bavail * disk.f_frsize
+    short = need - await in_thread(available, directory)
     if short > 0 and kept is not None:
         sizes = [await usage(data) for data in await asyncio.to_thread(kept.list_dispensable_data)]
         if sum(sizes) >= short:
@@ -73,6 +77,11 @@ def has_reflinks(directory: Path) -> bool:
         fcntl.ioctl(clone, FICLONE, original.fileno())
         return True
     return False
+
+
+def can_clone(source: Path, directory: Path) -> bool:
+    """Return whether copies in `directory` can share the blocks of the files in `source`."""
+    return source.stat().st_dev == directory.stat().st_dev and has_reflinks(directory)
 
 
 def filesystem_type(directory: Path) -> str:

@@ -3,7 +3,7 @@
 import asyncio
 import json
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from pyswarm.api.node_commands import Transfer, TransferPhase
@@ -15,7 +15,7 @@ _STATUS = b'{"message_type":"status"'
 @dataclass
 class Meter:
     """An upload is measured by restic's status lines. A download is measured by the bytes that the process has
-    written, because restic before 0.16 reports nothing about it. The uploads of a group's volumes add up."""
+    written, because restic before 0.16 reports nothing about it."""
 
     phase: TransferPhase = "preparing"
     done: int = 0
@@ -24,8 +24,17 @@ class Meter:
     """restic's process, while it runs."""
     printed: int = 0
     """The size of restic's output, which grows even if restic has stalled."""
+    _parts: list[Meter] = field(default_factory=list["Meter"])
+
+    def add_part(self) -> Meter:
+        """Return the meter of one of several uploads. Once one has begun, this meter shows their sum."""
+        self._parts.append(part := Meter())
+        return part
 
     def read(self) -> Transfer:
+        if parts := [part for part in self._parts if part.phase == "uploading"]:
+            done, total = sum(part.done for part in parts), sum(part.total for part in parts)
+            return {"phase": "uploading", "done": done, "total": total}
         if self.phase == "downloading" and self.pid:
             with suppress(OSError):  # the kernel has no I/O accounting, or restic has just exited
                 written = io_counters(self.pid)["wchar"]

@@ -95,6 +95,8 @@ class Repository:
 
     stack: str = ""
     """The volume's stack, in a repository that all stacks share. Backups from outside that stack are hidden."""
+    launcher: Sequence[str] = ()
+    """A command that prepares restic's view of the files, and then executes its remaining arguments."""
 
     def environment(self, cache: Path) -> Mapping[str, str]:
         """Return the environment variables for running restic, including those in the backup secret (`NAME=value`
@@ -252,7 +254,7 @@ async def _spawn(
         environment = {**environment, "RESTIC_PROGRESS_FPS": "1"}
     lookup = environment.get(_BUCKET_LOOKUP)
     options = (f"--option=s3.bucket-lookup={lookup}",) if lookup else ()
-    command = (*_jail_for(arguments), program, "--quiet", *options, *arguments)
+    command = (*repository.launcher, *_jail_for(arguments), program, "--quiet", *options, *arguments)
     async with spawn(*command, cwd=directory, env=environment) as process:
         try:
             yield process

@@ -14,8 +14,9 @@ from pathlib import Path
 import pytest
 
 from node_agent.volumes import disk
-from node_agent.volumes.copy import MIRROR, VolumeReceiver, VolumeSender, mirror
+from node_agent.volumes.copy import VolumeReceiver, VolumeSender
 from node_agent.volumes.freeze import FreezeHooks, VolumeFreezer
+from node_agent.volumes.mirror import MIRROR, mirror
 from node_agent.volumes.store import LocalVolume, VolumeStore
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import Generation

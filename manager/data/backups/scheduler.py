@@ -48,7 +48,7 @@ from pyswarm.errors import (
 )
 from pyswarm.objects import Reason, Volume
 from pyswarm.plumbing.clock import rfc3339
-from pyswarm.plumbing.concurrency import until_first
+from pyswarm.plumbing.concurrency import run_all, until_first
 from pyswarm.plumbing.grouping import group_by
 from pyswarm.rules.backups.reference import LATEST, BackupReference
 from pyswarm.rules.data.contents import holds_database
@@ -228,7 +228,7 @@ class BackupScheduler(ScheduledWork):
         for part in parts:
             await part.advance()  # freeze
         for stage in retried, others:
-            await on_all_nodes(stage, upload)
+            await run_all(map(upload, stage))  # each node limits how many run at once
         return [part for part in parts if part.error or part.is_saved or not attempt.is_pointless(parts)]
 
     async def _prepare(self, commands: AsyncExitStack, part: Part, attempt: Attempt, round: Round) -> None:
