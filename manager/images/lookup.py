@@ -23,6 +23,7 @@ from pyswarm.api.node_commands import (
 )
 from pyswarm.docker.labels import IMAGE_ID_LABEL
 from pyswarm.errors import Invalid, NotFound, PyswarmError, Unavailable
+from pyswarm.images.access import is_withdrawn
 from pyswarm.images.references import registry_of
 from pyswarm.objects import Node, Reason, Service, TaskState
 from pyswarm.plumbing.concurrency import run_concurrently
@@ -466,7 +467,7 @@ def _unanswered(spec: ServiceSpec, answer: Resolved | PyswarmError) -> str | Non
         return None
     if isinstance(answer, PyswarmError):
         problem = f"image {spec.task.container.image} may be out of date, because {answer}"
-        return None if isinstance(answer, NotFound) else problem
+        return None if is_withdrawn(answer, spec.task.registry_auth) else problem
     return None if answer.get("is_gone") else answer.get("warning")
 
 

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 lazy from urllib.request import getproxies, proxy_bypass
 
-from pyswarm.errors import Invalid
+from pyswarm.errors import Invalid, NotFound, PermissionDenied, PyswarmError
 from pyswarm.images.references import insecure
 
 _OWN_CERTIFICATES = ".config/containers/certs.d"
@@ -142,3 +142,9 @@ def write_authorities(authorities: Mapping[str, str]) -> None:
         directory = Path.home() / _OWN_CERTIFICATES / host
         directory.mkdir(parents=True, exist_ok=True)
         (directory / "ca.crt").write_text(certificates)
+
+
+def is_withdrawn(error: PyswarmError, auth: str) -> bool:
+    """Return whether a registry's error means that it does not offer an image. Docker Hub answers 401 for a repository
+    that was withdrawn. With a login, a refusal may only mean that this has expired."""
+    return isinstance(error, NotFound) or (isinstance(error, PermissionDenied) and not auth)

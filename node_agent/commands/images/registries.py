@@ -95,7 +95,8 @@ class RegistryCommands:
 
     async def _describe(self, request: ask.DescribeImage, exchange: Exchange) -> ask.Struct:
         if request.needs_registry:
-            await self._lookups.require_in_registry(request.reference, request.auth)
+            digest = await self._lookups.require_in_registry(request.reference, request.auth)
+            return {"Descriptor": {"digest": digest}}
         return await self._lookups.described(request.reference, request.auth)
 
     async def _tags(self, request: ask.ListTags, exchange: Exchange) -> list[str]:

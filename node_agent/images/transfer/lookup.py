@@ -15,7 +15,8 @@ from node_agent.images.store.platforms import known_platforms, node_platforms
 from node_agent.images.store.registry import MANIFEST_TYPES, Manifest, RateLimited, Registry
 from node_agent.threads import in_thread
 from pyswarm.api.node_commands import Located
-from pyswarm.errors import Conflict, NotFound, PermissionDenied, PyswarmError, Unavailable
+from pyswarm.errors import Conflict, PermissionDenied, PyswarmError, Unavailable
+from pyswarm.images.access import is_withdrawn
 from pyswarm.images.references import HUB_INDEX, Reference, parse
 from pyswarm.rules.data.versions import select_variables
 
@@ -35,7 +36,7 @@ class Pin:
     outage: bool = False
     """Whether the registry was unavailable, so that a later lookup may succeed."""
     is_gone: bool = False
-    """Whether the registry has answered that it lacks the tag."""
+    """Whether the registry has answered that it lacks the tag (see `is_withdrawn`)."""
     from_deploy: bool = False
     """Whether `digest` is that of this node's image, and that image belongs to a deploy."""
 
@@ -88,7 +89,7 @@ class Lookups:
             if (local := await in_thread(self.pin_local, reference)) is None:
                 raise error from None
             warning = f"image {reference} may be out of date, because {error}"
-            outage, is_gone = isinstance(error, Unavailable), isinstance(error, NotFound)
+            outage, is_gone = isinstance(error, Unavailable), is_withdrawn(error, auth)
             return replace(local, warning=warning, outage=outage, is_gone=is_gone)
 
     def pin_local(self, reference: str) -> Pin | None:
@@ -141,10 +142,10 @@ class Lookups:
         """Return the architecture of each image in an index that `platforms` has read, by the image's digest."""
         return dict(self._contents[digest].members) if digest in self._contents else {}
 
-    async def require_in_registry(self, reference: str, auth: str) -> None:
-        """Raise the registry's error unless it has the image."""
+    async def require_in_registry(self, reference: str, auth: str) -> str:
+        """Return the image's digest in its registry, or raise its error. Docker Hub does not count this as a pull."""
         wanted = parse(reference)
-        await asyncio.to_thread(self._library.registry(wanted, decode_header(auth)).manifest, wanted)
+        return await asyncio.to_thread(self._library.registry(wanted, decode_header(auth)).published, wanted)
 
     async def described(self, reference: str, auth: str = "") -> Mapping[str, Any]:
         """Return the Engine API's DistributionInspect for the image that `resolve` finds."""

@@ -229,7 +229,7 @@ class DescribeImage(NodeRequest[Struct]):
     reference: str
     auth: str = ""
     needs_registry: bool = False
-    """Fail unless the registry has the image, even if the node has it. Agents before 0.10.0 ignore this."""
+    """Fail unless the registry has the image, even if the node has it. The result then has only the digest."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

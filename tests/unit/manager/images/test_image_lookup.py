@@ -12,6 +12,7 @@ from manager.images import lookup as image_lookup
 from manager.images.lookup import Images
 from pyswarm.api import DeployRequest, NodeCommand, NodeReply
 from pyswarm.errors import Invalid, NotFound, PermissionDenied, PyswarmError, Unavailable
+from pyswarm.images.access import is_withdrawn
 from pyswarm.objects import ManagerStatus, NodeState, NodeStatus, Service, Task, TaskState
 from pyswarm.specs import (
     ContainerSpec,
@@ -352,7 +353,11 @@ def without_registry(leader_has, *, made_on=None, reaches_registry=None, error=L
         elif command.node == reaches_registry:
             result = {"pinned": f"r.example/app:1@{NEW}", "created": 0}
         else:
-            stale = {**PULLED, "warning": str(error), "is_gone": isinstance(error, NotFound)}
+            stale = {
+                **PULLED,
+                "warning": str(error),
+                "is_gone": is_withdrawn(error, question.get("auth", "")),
+            }
             result = stale if has_image else None
         if result:
             yield NodeReply(kind="result", text=json.dumps(result))
@@ -368,18 +373,20 @@ async def test_a_failed_lookup_fails_a_request_only_for_an_image_from_the_regist
     objects = [ready("n1"), ready("n2"), *([service(deployed), running()] if deployed else [])]
     async with leading(objects=objects) as leader:
 
-        async def digest(resolve="always", policy="", **situation):
+        async def digest(resolve="always", policy="", auth="", **situation):
             images = Images(leader.controller, without_registry(leader_has, **situation))
             wanted = with_container(web("r.example/app:1"), pull_policy=policy)
+            wanted = replace(wanted, task=replace(wanted.task, registry_auth=auth))
             [spec], _ = await images.pinned([wanted], resolve, keep=True)
             return spec.task.container.image.partition("@")[2]
 
         for error in (LIMITED, PermissionDenied("the login has expired")):
             with pytest.raises(Invalid, match=f"service web: .*{error}\nNothing was changed"):
-                await digest(error=error)
+                await digest(error=error, auth="e30=")
         kept = OLD if leader_has or deployed == PULLED["pinned"] else ""
         assert await digest(reaches_registry="n2") == NEW
         assert await digest(made_on="n2") == kept
         assert await digest(error=NotFound("no such tag")) == kept
+        assert await digest(error=PermissionDenied("the repository was withdrawn")) == kept
         assert await digest("changed") == kept
         assert await digest(policy="never") == kept
