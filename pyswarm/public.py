@@ -25,6 +25,7 @@ NAMES: Mapping[str, str] = {
     "pyswarm.operations.backups.setup.set_up_backups": "Check a destination, and back everything up to it from now on",
     "pyswarm.operations.backups.setup.turn_off_backups": "Stop those backups",
     "pyswarm.operations.backups.on_request.back_up_cluster": "Back up the volumes, images and state now",
+    "pyswarm.operations.backups.on_request.BackupIncomplete": "Raised when that backup lacks anything",
     "pyswarm.operations.backups.on_request.back_up_volume": "Back up one volume and its group now",
     "pyswarm.operations.backups.volume_restore.list_backups": "List a volume's backups, newest first",
     "pyswarm.operations.backups.volume_restore.restore_volume": "Restore a volume and its group",

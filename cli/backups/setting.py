@@ -12,7 +12,7 @@ from cli.parsing import text_input
 from pyswarm.api import SetUpBackupsRequest
 from pyswarm.docker import human
 from pyswarm.docker.time_parsing import seconds_text
-from pyswarm.errors import Conflict, Invalid
+from pyswarm.errors import Invalid
 from pyswarm.operations.backups.on_request import back_up_cluster
 from pyswarm.operations.backups.setup import set_up_backups, turn_off_backups
 from pyswarm.rules.backups.retention import describe_keep
@@ -105,6 +105,4 @@ async def recreate_data_repository(client: Client) -> None:
 
 async def back_up_now(client: Client) -> None:
     async with rendering() as render:
-        report = await back_up_cluster(client, render)
-    if report.failures:
-        raise Conflict("\n  ".join(["the backup is incomplete:", *report.failures]))
+        await back_up_cluster(client, render)

@@ -38,7 +38,7 @@ def table(entries: Sequence[Protection], now: float, format: str = "") -> str:
             VerifiedAt=timestamp(entry.verified_at),
             Destination=entry.destination,
             Detail=entry.detail,
-            Problem=entry.is_problem,
+            Problem=entry.is_lacking,
         )
         for entry in entries
     ]
@@ -46,14 +46,14 @@ def table(entries: Sequence[Protection], now: float, format: str = "") -> str:
 
 
 def show(format: str) -> int:
-    """Run `backup --status`. Returns the exit code, which is 1 if a backup is late, failed or unreadable."""
+    """Run `backup --status`. Returns the exit code, which is 1 if the backups lack anything that was not opted out."""
     app = current_app()
     entries = app.run(lambda client: fetch_protection(client, app.now()))
     if format in ("", "table"):
         click.echo("\n".join(_report(entries, app.now())))
     else:
         click.echo(table(entries, app.now(), format), nl=False)
-    return int(any(entry.is_problem for entry in entries))
+    return int(any(entry.is_lacking for entry in entries))
 
 
 def _report(entries: Sequence[Protection], now: float) -> Iterator[str]:

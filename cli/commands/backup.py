@@ -1,6 +1,6 @@
 """`pyswarm backup`: sets up the cluster's backups, or saves the cluster to a file."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -18,12 +18,14 @@ from cli.parsing import text_input
 from cli.parsing.parameters import DURATION, Parsed
 from pyswarm.docker.time_parsing import duration
 from pyswarm.errors import Conflict, Invalid
+from pyswarm.operations.backups.on_request import describe_incomplete
 lazy from cli.backups import over_ssh, state_table
 lazy from cli.ssh.options import given_flags
 lazy from node_admin.backups import to_file
 lazy from pyswarm.client import Client
 lazy from pyswarm.host import nodeconfig
 lazy from pyswarm.host.nodeconfig import NodeConfig
+lazy from pyswarm.objects import Service
 
 PASSPHRASE = click.option(
     "--passphrase-file",
@@ -86,7 +88,7 @@ class Options:
 @click.option("--encrypt", is_flag=True, help="Encrypt the backup, and prompt for the passphrase.")
 @PASSPHRASE
 @click.option("--images", is_flag=True, help="Also save the needed images that no registry has.")
-@click.option("--volumes", is_flag=True, help="Also save the data of volumes.")
+@click.option("--volumes", is_flag=True, help="Also save those images, and the data of volumes.")
 @click.option("--list", "show_list", is_flag=True, help="List this manager's automatic backups instead.")
 @click.option(
     "--status", "show_status", is_flag=True, help="Show when the state, volumes and images were backed up."
@@ -107,8 +109,9 @@ def backup(**given: Any) -> None:
     accordingly, or encrypt it (--encrypt or --passphrase-file). Run this as root on a manager, or over SSH; the cluster
     keeps running. Without a quorum, FILE gets the newest automatic backup.
 
-    --images adds the images that services need and that are not in any registry. --volumes adds a point-in-time copy of
-    each volume; a volume with its own backup repository is backed up there instead."""
+    --images adds the images that services need and that are not in any registry. --volumes adds those, and a
+    point-in-time copy of each volume; a volume with its own destination is backed up there instead. If FILE then lacks
+    anything that was not opted out, it is kept, and the command fails."""
     options = Options(**given)
     _mode(options)(options)
 
@@ -186,11 +189,11 @@ def _save_file(options: Options) -> None:
 
 
 def _save_local_file(file: Path, passphrase: str, *, images: bool, volumes: bool) -> None:
-    def append(unfinished: Path) -> to_file.SavedData:
+    def append(unfinished: Path, services: Sequence[Service]) -> to_file.SavedData:
         async def run(client: Client) -> to_file.SavedData:
             async with rendering() as render:
                 return await to_file.append_data(
-                    client, unfinished, passphrase, render, images=images, volumes=volumes
+                    client, unfinished, passphrase, services, render, volumes=volumes
                 )
 
         return current_app().run(run)
@@ -206,6 +209,8 @@ def _save_local_file(file: Path, passphrase: str, *, images: bool, volumes: bool
     kinds = {"images": data.images, "volumes": data.volumes}
     more = "".join(f" and {len(names)} {kind}" for kind, names in kinds.items() if names is not None)
     click.echo(f"Saved {objects} objects{more} in {file}.")
+    if data.failures:
+        raise Conflict(describe_incomplete(data.failures))
 
 
 async def request_state_backup(client: Client, take_over: bool, new_repository: bool) -> None:

@@ -259,7 +259,10 @@ backup() {
     work=$(mktemp -d /var/tmp/pyswarm-backup.XXXXXX) || exit 1
     trap 'rm -rf "$work"' EXIT
     [ -z "$passphrase" ] || set -- "$@" --passphrase-file /dev/stdin
-    must "$(installed)" backup "$work/backup" "$@" < <(printf '%s\n' "$passphrase")
+    if ! (must "$(installed)" backup "$work/backup" "$@" < <(printf '%s\n' "$passphrase")); then
+        [ -f "$work/backup" ] || exit 1 # an incomplete backup is still worth having
+        sed -n '/^Error: /,$s/^/pyswarm-error /p' "$work/log"
+    fi
     base64 -w 65536 "$work/backup" | sed 's/^/pyswarm-data /'
 }
 

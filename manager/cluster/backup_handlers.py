@@ -26,7 +26,6 @@ from pyswarm.objects import Cluster, Secret
 from pyswarm.restic.repository import Repository
 from pyswarm.rules import validate
 from pyswarm.rules.backups import rehearsal, secret_file
-from pyswarm.rules.backups.image_rules import final_outcomes
 from pyswarm.rules.volumes.backup_rules import DEFAULT_SCHEDULE, KEEP_ALL, data_location, in_data_repository
 from pyswarm.specs import BackupSpec, ClusterSpec, DataBackupSpec, SecretSpec
 from pyswarm.transport.rpc import Peer
@@ -63,12 +62,12 @@ class BackupService:
         return Empty()
 
     async def back_up_images(self, request: Empty, peer: Peer) -> Empty:
-        """Forget the outcomes that can change, which makes the leader deal with those images again."""
+        """Forget the outcomes, which makes the leader deal with every image again."""
 
         def forget(tx: Transaction) -> None:
             cluster = _restored_cluster(tx.view)
-            if (final := final_outcomes(cluster)) != cluster.image_backups:
-                tx.put(replace(cluster, image_backups=final))
+            if cluster.image_backups:
+                tx.put(replace(cluster, image_backups=()))
 
         await self.controller.submit(forget)
         return Empty()

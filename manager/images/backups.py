@@ -27,7 +27,6 @@ from pyswarm.rules.backups import secret_file
 from pyswarm.rules.backups.image_rules import (
     ImageSnapshot,
     expired_snapshots,
-    final_outcomes,
     find_content,
     images_of,
     own_snapshots,
@@ -46,6 +45,7 @@ DELAY = 3.0
 """Seconds between a change and the backup, so that a deploy starts its tasks first."""
 FIRST_RETRY, LAST_RETRY = 5.0, 600.0
 IDLE_PERIOD = 3600.0
+"""The most seconds between two checks. A registry can lose an image, and a login can expire."""
 PRUNE_PERIOD = 86_400.0
 UPLOAD_TIMEOUT = 86_400.0
 """Seconds for one image. The node stops an upload that makes no progress much earlier."""
@@ -63,7 +63,6 @@ class _Needs:
     in_use: set[str]
     """The images that are needed for more than a rollback."""
     recorded: Mapping[str, ImageBackup]
-    final: Sequence[ImageBackup]
     nodes: Mapping[str, Node]
     """The ready nodes, by id."""
 
@@ -105,12 +104,11 @@ class ImageBackups:
         needs = await self._controller.read(_needs)
         if not needs.images and not needs.recorded:
             return True
-        report = {backup.reference: backup for backup in needs.final if backup.reference in needs.images}
-        unsettled = {image: spec for image, spec in needs.images.items() if image not in report}
-        sources = await find_sources(self._ask, list(needs.nodes.values()), unsettled)
-        private = [image for image in unsettled if image in sources.to_save or image in sources.missing]
-        for image in unsettled.keys() - private:
-            report[image] = ImageBackup(reference=image, in_registry=True)
+        sources = await find_sources(self._ask, list(needs.nodes.values()), needs.images)
+        private = [image for image in needs.images if image in sources.to_save or image in sources.missing]
+        report = {
+            image: ImageBackup(reference=image, in_registry=True) for image in needs.images.keys() - private
+        }
         if not private:
             await self._record(report)
             return True
@@ -271,7 +269,6 @@ def _needs(view: View) -> _Needs:
         recorded={
             backup.reference: backup for backup in (view.cluster.image_backups if view.cluster else ())
         },
-        final=final_outcomes(view.cluster) if view.cluster else (),
         nodes={node.id: node for node in view.nodes() if view.is_ready(node.id)},
     )
 
@@ -289,7 +286,7 @@ def _affects_backups(change: Changed) -> bool:
         before, after = change.of(Cluster)
         if before is None or after is None or _settings(before) != _settings(after):
             return True
-        return before.image_backups != after.image_backups == final_outcomes(before)  # a user's request
+        return bool(before.image_backups) and not after.image_backups  # a user's request
     if isinstance(change.obj, Service):
         old, new = change.of(Service)
         if old and new and old.spec != new.spec and any("@" not in image for image in images_of(new.spec)):

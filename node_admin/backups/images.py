@@ -12,7 +12,6 @@ from pyswarm.api.node_commands import LoadImages, NodeRequest, RestoreImage, Sav
 from pyswarm.errors import PyswarmError, Unavailable
 from pyswarm.images.image_sources import ImageSources, find_sources
 from pyswarm.objects import Service
-from pyswarm.operations.backups.events import Notice, OnNotice
 from pyswarm.plumbing.concurrency import run_all
 from pyswarm.remote import node_client
 from pyswarm.restic import image_snapshots
@@ -34,13 +33,16 @@ class RestoredImages:
     """The images that services cannot start without, each with the cause."""
 
 
-async def save(client: Client, writer: Writer, on_notice: OnNotice) -> Sequence[str]:
-    """Add to the backup the images that services need and that are not in any registry, and return their names. Warns
-    about each needed image that cannot be had."""
-    needed = service_images(await client.services())
+async def save(client: Client, writer: Writer, services: Sequence[Service]) -> tuple[list[str], list[str]]:
+    """Add to the backup the images that the services need and that no registry supplies. Returns their names, and a
+    message for each image in use that cannot be had."""
+    needed = service_images(services)
     sources = await _sources(client, needed)
-    for image, cause in sources.missing.items():
-        on_notice(Notice(f"image {image} of service {needed[image].name} is not in the backup: {cause}"))
+    in_use = {image for service in services for image in images_of(service.spec)}
+    failures = [
+        f"image {image} of service {needed[image].name} is not in the backup: {sources.missing[image]}"
+        for image in sorted(in_use & sources.missing.keys())
+    ]
     by_node: dict[str, list[str]] = {}
     for image, holders in sources.to_save.items():
         by_node.setdefault(holders[0], []).append(image)
@@ -51,7 +53,7 @@ async def save(client: Client, writer: Writer, on_notice: OnNotice) -> Sequence[
             async for piece in archive:
                 writer.write(piece)
         writer.end()
-    return list(sources.to_save)
+    return list(sources.to_save), failures
 
 
 async def load(client: Client, archive: Iterator[bytes]) -> Sequence[str]:

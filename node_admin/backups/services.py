@@ -7,16 +7,18 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from pyswarm.client import Client
 from pyswarm.diagnosis import explanations
 from pyswarm.objects import Node, Service, Volume
-from pyswarm.operations.backups.unsaved_data import node_paths
+from pyswarm.objects.anonymous_volumes import clean_path
 from pyswarm.plumbing.clock import Clock
 from pyswarm.rules.backups.image_rules import images_of
+from pyswarm.rules.data.mounts import is_machine_path
 from pyswarm.rules.services.convergence.deadline import BLOCKED_TIMEOUT
 from pyswarm.rules.services.convergence.progress import Progress, assess
 from pyswarm.rules.tasks.constraints import NODE_LABEL, node_matches, parse
-from pyswarm.rules.tasks.node_paths import only_node
+from pyswarm.rules.tasks.node_paths import bound_device, only_node
 from pyswarm.rules.tasks.up_to_date import Known
 from pyswarm.rules.volumes.changed_files import UNTIL_CHANGED_LABEL
 from pyswarm.rules.volumes.data_loss import bound_paths, device_paths, mounted_names
+from pyswarm.specs import ServiceSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import task_error
 
@@ -127,7 +129,7 @@ def _placement_problems(
     remaining = {node.id for node in nodes}
     paths = bound_paths(service.spec) + device_paths(service.spec, cluster.volumes)
     if pinned:  # such as a migrated project, which also needs the files that it only reads
-        paths = node_paths(service.spec, cluster.volumes)
+        paths = _node_paths(service.spec, cluster.volumes)
     if lost := [path for path in paths if service.path_nodes.get(path) not in remaining]:
         yield (
             f"directory {', '.join(lost)} of {name}: backups do not hold a node's directories. Copy it to this "
@@ -137,6 +139,16 @@ def _placement_problems(
     if pinned or tied:
         commands = " && ".join(_unpinning_commands(service, local, tied=tied))
         yield f"service {name}: it may only run on a lost node. To run it here: {commands}"
+
+
+def _node_paths(service: ServiceSpec, volumes: Collection[Volume]) -> list[str]:
+    """Return the sources of the service's bind mounts that a new machine lacks, including volumes with `o: bind`."""
+    drivers = {volume.spec.name: volume.spec.driver for volume in volumes}
+    paths = {
+        clean_path(m.source if m.type == "bind" else bound_device(drivers.get(m.source, m.volume_driver)))
+        for m in service.task.container.mounts
+    }
+    return sorted(path for path in paths if not is_machine_path(path))
 
 
 def _unpinning_commands(service: Service, local: Node, *, tied: bool) -> Iterator[str]:

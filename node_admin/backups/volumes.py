@@ -13,7 +13,6 @@ from pyswarm.errors import Conflict
 from pyswarm.objects import Node, NodeState, Volume
 from pyswarm.operations.backups.events import Notice, OnEvent
 from pyswarm.operations.backups.on_request import back_up_volume
-from pyswarm.operations.backups.unsaved_data import unsaved_data
 from pyswarm.plumbing.clock import RandomIds
 from pyswarm.remote import node_client
 from pyswarm.rules.volumes.kept_data import is_kept
@@ -69,13 +68,7 @@ async def save(client: Client, writer: Writer, on_event: OnEvent) -> Sequence[st
             await back_up_volume(client, with_repository[0], on_event)
         if pending:
             await _write_archives(client, writer, pending)
-        saved += map(display_name, group)
-    volumes = await client.volumes()
-    if left_out := _names([volume for volume in volumes if volume.scattered or volume.spec.per_node]):
-        text = f"These per-node volumes are not in the backup, because each node has its own data: {left_out}"
-        on_event(Notice(text, "note"))
-    for text in unsaved_data([service.spec for service in await client.services()], volumes):
-        on_event(Notice(text, "note"))
+        saved += (volume.spec.name for volume in group)
     return saved
 
 

@@ -2,17 +2,22 @@
 
 `pyswarm backup --status`, `doctor` and the web UI all show this result."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Literal
 
 from pyswarm.api import StateBackup
 from pyswarm.docker.human import natural
+from pyswarm.docker.labels import ANONYMOUS, BACKUP_LABEL
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.images.access import without_password
 from pyswarm.objects import Cluster, Reason, Service, Volume
+from pyswarm.objects.anonymous_volumes import clean_path
 from pyswarm.rules.backups.image_rules import pending_images, verification_of
-from pyswarm.rules.data.mounts import written_sources
+from pyswarm.rules.data.contents import contents_of_service
+from pyswarm.rules.data.mounts import is_system_path, is_worth_keeping, written_sources
+from pyswarm.rules.tasks.node_paths import bound_device
 from pyswarm.rules.volumes.backup_rules import (
     EXCLUSION_CAUSES,
     as_used_by,
@@ -25,10 +30,11 @@ from pyswarm.rules.volumes.backup_rules import (
 from pyswarm.rules.volumes.changed_files import holds_unchanged_file
 from pyswarm.rules.volumes.generations import has_current_backup
 from pyswarm.rules.volumes.kept_data import without_kept
+from pyswarm.rules.volumes.project_volumes import project_volumes
 from pyswarm.rules.volumes.volume_groups import users_by_volume
 from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.rules.volumes.volume_state import failures, late, with_settings
-from pyswarm.specs import BackupSpec, ServiceSpec
+from pyswarm.specs import BackupSpec, Driver, ServiceSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 
@@ -64,15 +70,30 @@ class Protection:
     remedy: str = ""
     alias: str = ""
     """For an inherited volume: its service and path."""
+    needs_backup: bool = False
+    """For the state, a volume or a bind mount: whether it has written data that was not opted out."""
 
     @property
     def is_problem(self) -> bool:
         """Whether the backups that a user has set up do not work."""
         return self.status in (Status.LATE, Status.FAILED, Status.UNREADABLE, Status.UNVERIFIED)
 
+    @property
+    def is_lacking(self) -> bool:
+        """Whether this makes the cluster's backups incomplete."""
+        return self.is_problem or (self.needs_backup and self.status == Status.UNPROTECTED)
+
 
 _SET_UP = "`pyswarm backup --to DESTINATION` backs up the state, all volumes and the built images"
 _SAVE_BINDS = "Save the data of bind mounts yourself, or move it into volumes"
+_OF_PROJECT = "it is an anonymous volume of a Compose project, which `pyswarm stack deploy` would include"
+_ANONYMOUS_OPT_OUT = (
+    'To opt out, mount it as `{{type: volume, target: {}, volume: {{labels: {{pyswarm.backup: "false"}}}}}}`'
+)
+_LABEL_OPT_OUT = (
+    'To opt out, give it `labels: {pyswarm.backup: "false"}` in its Compose file, or '
+    "`volume-label=pyswarm.backup=false` in `--mount`"
+)
 _STOP_PRUNING = (
     "For an append-only destination, repeat `pyswarm backup --to` with `--keep all`, "
     "or give the volume `keep: all`"
@@ -93,19 +114,30 @@ def protection(
     if cluster.spec.backup is None and state is not None:  # clients do not get settings with a password
         backup = BackupSpec(to=state.destination, secret="")
         cluster = replace(cluster, spec=replace(cluster.spec, backup=backup))
-    services = list(services)
+    volumes, services = list(volumes), list(services)
     specs = [service.spec for service in services]
     return (
         _of_state(cluster, state, now),
         *_of_volumes(cluster, without_kept(volumes), specs, now),
+        *_of_unrecorded_volumes(volumes, services),
         *_of_binds(specs),
         *_of_images(cluster, services),
     )
 
 
+def describe_left_out(entries: Iterable[Protection], saved: Collection[str]) -> list[str]:
+    """Return a message for each volume and bind mount that a backup lacks if it has those named in `saved`."""
+    return [
+        f"{entry.kind} {entry.alias or entry.name} is not backed up: "
+        + ". ".join(filter(None, (entry.detail, entry.remedy)))
+        for entry in entries
+        if entry.needs_backup and entry.kind != "state" and entry.name not in saved
+    ]
+
+
 def _of_state(cluster: Cluster, state: StateBackup | None, now: float) -> Protection:
     settings = cluster.spec.backup
-    result = Protection(kind="state", name="cluster", status=Status.PENDING)
+    result = Protection(kind="state", name="cluster", status=Status.PENDING, needs_backup=True)
     if settings is None or not settings.to:
         return replace(result, status=Status.UNPROTECTED, remedy=_SET_UP)
     result = replace(result, destination=without_password(settings.to))
@@ -130,14 +162,72 @@ def _of_volumes(
     users_of = users_by_volume(services)
     for volume in sorted(volumes, key=lambda volume: natural(display_name(volume))):
         users = users_of.get(volume.spec.name, ())
+        needs_backup = _needs_backup(volume, users)
         volume = as_used_by(volume, users)
         per_slot = bool(users) and all(spec.volumes_per_slot for spec in users)
         # The template of per-slot volumes holds no data.
         if volume.node_id or volume.scattered or not per_slot:
             result = _of_volume(with_settings(volume, cluster), now)
-            yield result
+            if needs_backup and result.status == Status.UNPROTECTED and not result.remedy:
+                result = replace(result, remedy=_advise_opt_out(volume, users))
+            yield replace(result, needs_backup=needs_backup)
             if log_retention(volume, cluster.spec):
                 yield _of_log(volume, cluster, result)
+
+
+def _needs_backup(volume: Volume, users: Sequence[ServiceSpec]) -> bool:
+    excluded, driver = exclusion(as_used_by(volume, users)), volume.spec.driver
+    if (excluded == "opted-out" and not volume.spec.own_destination) or holds_unchanged_file(volume):
+        return False
+    is_written = any(volume.spec.name in written_sources(spec, "volume") for spec in users)
+    if excluded == "external":
+        return is_written and _holds_lasting_files(driver)
+    return bool(volume.node_id) or volume.scattered or (is_written and excluded == "per-node")
+
+
+def _holds_lasting_files(driver: Driver | None) -> bool:
+    device = bound_device(driver)
+    return not (driver and driver.options.get("type") == "tmpfs") and not (device and is_system_path(device))
+
+
+def _advise_opt_out(volume: Volume, users: Sequence[ServiceSpec]) -> str:
+    # A deploy replaces the labels of the volumes that its files declare.
+    if stack_of(volume) and not volume.owner and any(stack_of(spec) == stack_of(volume) for spec in users):
+        return "To opt out, give the volume or bind mount `x-pyswarm: {backup: false}` in its Compose file"
+    return f"To opt out, run `pyswarm volume update --label-add {BACKUP_LABEL}=false {volume.spec.name}`"
+
+
+def _of_unrecorded_volumes(volumes: Sequence[Volume], services: Sequence[Service]) -> Iterator[Protection]:
+    """Yield the written volumes that the nodes create by themselves, of which the managers have no record."""
+    recorded = {volume.spec.name for volume in volumes}
+    for service in sorted(services, key=lambda service: service.spec.name):
+        spec, contents = service.spec, {content.target: content for content in contents_of_service(service)}
+        replicas = (project_volumes(spec, slot) for slot in range(1, service.replicas + 1))
+        unowned = {v.owner.path for each in replicas for v in each if v.owner and v.spec.name not in recorded}
+        for mount in spec.task.container.mounts:
+            content = contents.get(clean_path(mount.target))
+            if mount.type != "volume" or content is None or not _holds_lasting_files(mount.volume_driver):
+                continue
+            result = Protection(
+                kind="volume",
+                name=f"{spec.name}:{content.target}",
+                status=Status.UNPROTECTED,
+                needs_backup=True,
+            )
+            if ANONYMOUS in mount.volume_labels:
+                if content.target not in unowned or not is_worth_keeping(content):
+                    continue
+                result = replace(result, detail=_OF_PROJECT, remedy=_ANONYMOUS_OPT_OUT.format(content.target))
+            elif mount.source and mount.source not in recorded and not spec.volumes_per_slot:
+                result = replace(result, detail="each node creates it by itself", remedy=_LABEL_OPT_OUT)
+            else:
+                continue
+            is_opted_out = mount.volume_labels.get(BACKUP_LABEL) == "false"
+            yield (
+                Protection(kind="volume", name=result.name, status=Status.OPTED_OUT)
+                if is_opted_out
+                else result
+            )
 
 
 def _of_log(volume: Volume, cluster: Cluster, files: Protection) -> Protection:
@@ -170,7 +260,10 @@ def _of_binds(services: Sequence[ServiceSpec]) -> Iterator[Protection]:
             users.setdefault(path, []).append(spec.name)
     for path in sorted(users):
         detail = f"it is a path on the nodes, writable by {', '.join(sorted(users[path]))}"
-        yield Protection(kind="bind", name=path, status=Status.UNPROTECTED, detail=detail, remedy=_SAVE_BINDS)
+        result = Protection(
+            kind="bind", name=path, status=Status.UNPROTECTED, detail=detail, remedy=_SAVE_BINDS
+        )
+        yield replace(result, needs_backup=not is_system_path(path))
 
 
 def _of_volume(volume: Volume, now: float) -> Protection:
@@ -210,7 +303,7 @@ def _of_volume(volume: Volume, now: float) -> Protection:
     if backups.at and without_password(backups.destination) in ("", result.destination):
         return replace(result, status=Status.PROTECTED if settings.every else Status.ON_REQUEST)
     if not settings.every:
-        return replace(result, detail="its backup settings have no `every`")
+        return replace(result, detail="it has no schedule", remedy=f"run `pyswarm volume backup {name}`")
     return replace(result, status=Status.PENDING, detail="" if volume.node_id else "it has no data yet")
 
 

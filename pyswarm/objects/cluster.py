@@ -154,7 +154,7 @@ class ImageBackup(Message):
     reference: str
     """The image as the services name it, usually with its digest."""
     in_registry: bool = False
-    """Whether the image can be pulled again, and so needs no backup."""
+    """Whether its registry supplied the image at the last check, so that it needs no backup."""
     snapshot: str = ""
     """restic's short snapshot id of the image's backup."""
     at: float = 0.0

@@ -84,7 +84,7 @@ def test_a_backup_is_restored_on_another_machine(swarm: LabCluster, tmp_path: Pa
     swarm.cli("exec", "shop_db.1", "sh", "-c", "echo thirty >> /more/rows")
     snapshot = swarm.cli("volume", "backup", "shop_more").split()[1]
     swarm.cli("volume", "verify", "shop_more")
-    verified = swarm.cli("backup", "--status", "--format", "{{if .VerifiedAt}}{{.Name}}{{end}}")
+    verified = swarm.cli("backup", "--status", "--format", "{{if .VerifiedAt}}{{.Name}}{{end}}", ok=False)
     assert verified.split() == ["shop_more"]
     swarm.cli("exec", "shop_db.1", "rm", "/more/rows")
     # The restore must wait for the stopped task's cleanup, which these files slow down.

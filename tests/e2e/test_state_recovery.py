@@ -60,7 +60,10 @@ def test_the_only_manager_is_restored_in_place_and_from_a_destination(
     swarm.cli("swarm", "update", "--autolock", "--backup-to", str(repository), "--backup-secret", "restic")
     until(lambda: any(repository.glob("snapshots/*")), "the state is sent")
     protection = ("backup", "--status", "--format", "{{.Name}}: {{.Status}}")
-    until(lambda: swarm.cli(*protection) == "cluster: protected\nshop_data: not protected\n", "it is shown")
+    until(
+        lambda: swarm.cli(*protection, ok=False) == "cluster: protected\nshop_data: not protected\n",
+        "it is shown",
+    )
     swarm.cli("config", "create", "last", str(tmp_path / "settings"))
     until(
         lambda: "last" in map(unique_name, files.load(files.listed(directory)[0].path, sealer).objects),

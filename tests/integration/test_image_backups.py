@@ -1,6 +1,9 @@
 """Backups of images: a leader in memory, with real image stores and real restic."""
 
+import base64
+import json
 import os
+import shutil
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from pathlib import Path
@@ -24,7 +27,7 @@ from pyswarm.restic import image_snapshots
 from pyswarm.restic.repository import Repository, read_snapshot, run_restic
 from pyswarm.rules.backups.image_rules import expired_snapshots, pending_images, state_tag, state_tags
 from pyswarm.rules.volumes.backup_rules import data_location, data_secret
-from pyswarm.specs import BackupSpec, ClusterSpec, ContainerSpec, DataBackupSpec, SecretSpec
+from pyswarm.specs import BackupSpec, ClusterSpec, ContainerSpec, DataBackupSpec, SecretSpec, TaskSpec
 from pyswarm.transport.rpc import Peer
 from tests.integration.image_lab import another, build_from_client, link_to
 from tests.unit import rounds
@@ -107,17 +110,61 @@ async def test_a_backup_file_holds_every_image_that_no_registry_has(lab, images,
         migrated = await from_docker(lab, images, other, second, "legacy:1")
         await third.for_tasks.ensure(migrated, "build", "")
         gone = f"{registry.address}/gone:1"
-        services = [service("a", migrated), service("b", f"{published}@{digest}")]
+        pulled = rounds.service("b", container=ContainerSpec(image=f"{published}@{digest}"))
+        services = [service("a", migrated), pulled]
         services.append(rounds.service("c", container=ContainerSpec(image=gone)))
         writer = SimpleNamespace(write=len, end=lambda: None)
         for store in (second, third):
             await store.for_tasks.ensure(f"{published}@{digest}", "", "")
-            notices = []
-            assert await cli_images.save(client_of(store, lab, services), writer, notices.append) == [
-                migrated
-            ]
-            (warning,) = notices
-            assert f"image {gone} of service c is not in the backup" in warning.text
+            saved, (failure,) = await cli_images.save(client_of(store, lab), writer, services)
+            assert saved == [migrated]
+            assert f"image {gone} of service c is not in the backup" in failure
+
+
+async def test_an_image_is_saved_once_its_registry_no_longer_supplies_it(
+    lab, images, locked_registry, tmp_path
+):
+    def login(password):
+        return base64.urlsafe_b64encode(
+            json.dumps({"username": "alice", "password": password}).encode()
+        ).decode()
+
+    def running(password):
+        task = TaskSpec(container=ContainerSpec(image=pinned), registry_auth=login(password))
+        return replace(web, spec=replace(web.spec, task=task))
+
+    async def check(password):
+        await leader.put(running(password))
+        assert await worker.back_up()
+        (record,) = leader.controller.state.view.cluster.image_backups
+        return "in a registry" if record.in_registry else "saved" if record.snapshot else record.reason
+
+    name, web = f"{locked_registry.address}/app:1", service("web", "")
+    await images.store.library.tag(await build(lab, images, "app:1", "1"), name)
+    pushed = await node_client.ask(
+        client_of(images, lab), PushImage(reference=name, auth=login("wonderland"))
+    )
+    pinned, to = f"{name}@{pushed['digest']}", tmp_path / "offsite"
+    await data_repository(to)
+    async with another(lab, 2, None) as node, backing_up(lab, node, to) as (leader, worker):
+        await node.for_tasks.ensure(pinned, "", login("wonderland"))
+        assert await check("wonderland") == "in a registry"
+        assert await check("expired") == "saved"
+        assert await check("wonderland") == "in a registry"
+        (repositories,) = tmp_path.glob("**/v2/repositories")
+        shutil.rmtree(repositories)
+        assert await check("wonderland") == "saved"
+        pieces = []
+        writer = SimpleNamespace(write=pieces.append, end=lambda: None)
+        assert await cli_images.save(client_of(node, lab), writer, [running("wonderland")]) == ([pinned], [])
+    async with another(lab, 4, None) as empty:
+        await cli_images.load(client_of(empty, lab), iter(pieces))
+        await empty.for_tasks.ensure(pinned, "", "")
+    async with another(lab, 3, None) as empty:
+        services, state = [running("wonderland")], Repository(to=str(to), secret=SECRET)
+        client = client_of(empty, lab, services, Cluster(id="c1"))
+        assert (await cli_images.fetch(client, state, services, lambda event: None)).loaded == [pinned]
+        assert empty.store.library.get(pinned)
 
 
 async def test_images_are_uploaded_once_and_restored_under_their_names(lab, images, tmp_path):

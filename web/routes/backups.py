@@ -5,7 +5,7 @@ from collections.abc import Callable, Coroutine
 from aiohttp import web
 
 from pyswarm.api import SetUpBackupsRequest
-from pyswarm.errors import Conflict, Invalid
+from pyswarm.errors import Invalid
 from pyswarm.objects import Volume
 from pyswarm.operations.backups import events
 from pyswarm.operations.backups.on_request import back_up_cluster, back_up_volume
@@ -79,11 +79,7 @@ async def _with_progress(
 
 
 async def back_up_all(call: Call) -> web.StreamResponse:
-    async def work(note: events.OnEvent) -> None:
-        if failures := (await back_up_cluster(call.client, note)).failures:
-            raise Conflict(f"the backup is incomplete: {'. '.join(failures)}")
-
-    return await _with_progress(call, work)
+    return await _with_progress(call, lambda note: back_up_cluster(call.client, note))
 
 
 async def back_up(call: Call) -> web.StreamResponse:

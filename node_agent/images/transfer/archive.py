@@ -202,12 +202,13 @@ def _texts(value: object) -> Iterator[str]:
 
 def _name_suffix(image: StoredImage, reference: str) -> str:
     """Return `:NAME`, where NAME is the name that the image gets in a saved archive. The caller appends it to the
-    archive's path. Returns "" if `reference` is an image id.
+    archive's path. Returns "" if `reference` is an image id, or the image was pulled by its digest alone.
     """
     with suppress(Invalid):
         wanted = parse(reference)
         tags = [name for name in wanted.local_names if wanted.tag and name in image.names]
-        return "".join(f":{familiar(name)}" for name in (tags or matching_names(image, wanted))[:1])
+        tags = tags or [name for name in matching_names(image, wanted) if "@" not in name]
+        return f":{familiar(tags[0])}" if tags else ""
     return ""
 
 

@@ -5,24 +5,22 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 
+from pyswarm.diagnosis.backup_protection import describe_left_out
 from pyswarm.errors import Conflict, NotFound, PyswarmError
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import ImageBackup, Node, NodeState, Volume
 from pyswarm.operations.backups import events
 from pyswarm.operations.backups.events import Notice, OnEvent
+from pyswarm.operations.backups.fetch_protection import fetch_protection
 from pyswarm.operations.backups.progress import follow_group
-from pyswarm.operations.backups.setup import left_out_warnings
 from pyswarm.operations.events import ignore
-from pyswarm.plumbing.clock import Clock
+from pyswarm.plumbing.clock import Clock, SystemClock
 from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.plumbing.grouping import group_by
 from pyswarm.remote import node_client
 from pyswarm.rules.backups.image_rules import pending_images
-from pyswarm.rules.volumes.backup_rules import (
-    backup_settings,
-)
+from pyswarm.rules.volumes.backup_rules import backup_settings
 from pyswarm.rules.volumes.volume_owners import display_name
-from pyswarm.specs import ClusterSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import backup_failure
 lazy from pyswarm.client import Client
@@ -38,6 +36,18 @@ class BackupReport:
     state_saved: bool
     failures: Sequence[str]
     """A message for each part that was not backed up. The backup is complete if there is none."""
+
+
+class BackupIncomplete(Conflict):
+    """The backup lacks something that was not opted out. `report` says what it has and what it lacks."""
+
+    def __init__(self, report: BackupReport) -> None:
+        super().__init__(describe_incomplete(report.failures))
+        self.report = report
+
+
+def describe_incomplete(failures: Sequence[str]) -> str:
+    return "\n  ".join(["the backup is incomplete:", *failures])
 
 
 async def back_up_volume(
@@ -87,12 +97,14 @@ async def back_up_cluster(
     client: Client, on_event: OnEvent = ignore, *, clock: Clock | None = None
 ) -> BackupReport:
     """Back up the protected volumes, wait for the images, and then back up the state, which records both. A part that
-    fails does not stop the others: see the report's `failures`."""
-    del clock  # programs for 0.10.0 may pass one
+    fails does not stop the others. Raises BackupIncomplete at the end if anything is lacking."""
+    entries = await fetch_protection(client, (clock or SystemClock()).now())
     cluster = (await client.cluster()).spec
     if cluster.data_backup is not None:
         await client.back_up_images()
-    volumes, failures = await _back_up_volumes(client, cluster, on_event)
+    protected = [v for v in await client.volumes() if v.node_id and backup_settings(v, cluster) is not None]
+    volumes, failures = await _back_up_volumes(client, protected, on_event)
+    failures += describe_left_out(entries, {volume.spec.name for volume in protected})
     images, state_saved = list[ImageBackup](), False
     for image in await _image_backups(client):
         if image.reason is not None:
@@ -112,21 +124,18 @@ async def back_up_cluster(
             on_event(
                 Notice("the destination gets only the state: `pyswarm backup --to` adds volumes and images")
             )
-    for warning in await left_out_warnings(client):
-        on_event(Notice(warning))
-    return BackupReport(volumes, images, state_saved, failures)
+    report = BackupReport(volumes, images, state_saved, failures)
+    if failures:
+        raise BackupIncomplete(report)
+    return report
 
 
 async def _back_up_volumes(
-    client: Client, cluster: ClusterSpec, on_event: OnEvent
+    client: Client, volumes: Sequence[Volume], on_event: OnEvent
 ) -> tuple[list[Volume], list[str]]:
     """Ask for every stack's backup before waiting for any, so that they share a round. Return the saved volumes and
     the failures."""
-    pending = {
-        volume.id: volume
-        for volume in sorted(await client.volumes(), key=lambda volume: volume.spec.name)
-        if volume.node_id and backup_settings(volume, cluster) is not None
-    }
+    pending = {volume.id: volume for volume in sorted(volumes, key=lambda volume: volume.spec.name)}
     saved, failures = list[Volume](), list[str]()
 
     async def conclude(first: Volume, related: Sequence[Volume], error: PyswarmError | None) -> None:

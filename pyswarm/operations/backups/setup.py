@@ -4,16 +4,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from pyswarm.api import SetUpBackupsRequest, SetUpBackupsResponse
+from pyswarm.diagnosis.backup_protection import describe_left_out
 from pyswarm.objects import Volume
-from pyswarm.rules.volumes.backup_rules import (
-    Exclusion,
-    as_used_by,
-    backup_settings,
-    exclusion,
-)
-from pyswarm.rules.volumes.changed_files import holds_unchanged_file
-from pyswarm.rules.volumes.volume_groups import users_by_volume
-from pyswarm.rules.volumes.volume_owners import display_name
+from pyswarm.operations.backups.fetch_protection import fetch_protection
+from pyswarm.plumbing.clock import SystemClock
 from pyswarm.specs import BackupSpec
 lazy from pyswarm.client import Client
 
@@ -29,7 +23,9 @@ class TurnedOff:
 async def set_up_backups(client: Client, request: SetUpBackupsRequest) -> SetUpBackupsResponse:
     """Check a destination from every node, and back everything up to it from now on."""
     done = await client.set_up_backups(request)
-    return replace(done, warnings=(*done.warnings, *await left_out_warnings(client)))
+    entries = await fetch_protection(client, SystemClock().now())
+    left_out = describe_left_out(entries, {entry.name for entry in entries if entry.destination})
+    return replace(done, warnings=(*done.warnings, *left_out))
 
 
 async def turn_off_backups(client: Client) -> TurnedOff:
@@ -38,24 +34,3 @@ async def turn_off_backups(client: Client) -> TurnedOff:
     await client.update(cluster, replace(cluster.spec, backup=BackupSpec(to="", secret="")))
     own = [volume for volume in await client.volumes() if volume.spec.own_destination]
     return TurnedOff(cluster.spec.backup.secret if cluster.spec.backup else "", own)
-
-
-async def left_out_warnings(client: Client) -> list[str]:
-    """Return warnings about the volumes that cannot be backed up."""
-    cluster = (await client.cluster()).spec
-    users = users_by_volume([service.spec for service in await client.services()])
-
-    def kind_of(volume: Volume) -> Exclusion | None:
-        if holds_unchanged_file(volume):  # the state's backup has the project's files
-            return None
-        volume = as_used_by(volume, users.get(volume.spec.name, ()))
-        return exclusion(volume) if backup_settings(volume, cluster) is None else None
-
-    volumes, warnings = await client.volumes(), list[str]()
-    for kind, cause in (
-        ("per-node", "each node has its own data"),
-        ("external", "they name a type or device"),
-    ):
-        if names := ", ".join(display_name(volume) for volume in volumes if kind_of(volume) == kind):
-            warnings.append(f"these volumes are not backed up, because {cause}: {names}")
-    return warnings

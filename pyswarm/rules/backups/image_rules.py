@@ -5,7 +5,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from pyswarm.identity.stack_kinds import IS_BACKED_UP, classify_stack
-from pyswarm.objects import Cluster, ImageBackup, Service, Verification
+from pyswarm.objects import Cluster, Service, Verification
 from pyswarm.rules.backups.series import descends_from, own_ids, same_writer
 from pyswarm.specs import ServiceSpec
 
@@ -54,12 +54,6 @@ def verification_of(cluster: Cluster, snapshot: str) -> Verification:
     """Return the last verification of an image's snapshot, which is empty if there was none."""
     outcomes = (entry.outcome for entry in cluster.image_verifications if entry.snapshot == snapshot)
     return next(outcomes, Verification())
-
-
-def final_outcomes(cluster: Cluster) -> tuple[ImageBackup, ...]:
-    """Return the records that need no further check: those of a registry's images that are pinned to a digest. A tag
-    can move to an image that was built in the cluster."""
-    return tuple(backup for backup in cluster.image_backups if backup.in_registry and "@" in backup.reference)
 
 
 def state_tag(reference: str) -> str:

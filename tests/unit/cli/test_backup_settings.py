@@ -30,7 +30,7 @@ def test_a_destination_is_checked_and_holds_its_secret(tmp_path):
         swarm("secret", "rm", "restic")
 
 
-def test_backup_now_names_the_volume_of_a_global_service_but_no_unchanged_file(tmp_path, monkeypatch):
+def test_a_backup_fails_until_the_data_that_it_lacks_is_opted_out(tmp_path, monkeypatch):
     monkeypatch.setattr(
         "pyswarm.operations.backups.on_request.pending_images", lambda *_: ()
     )  # no image worker runs here
@@ -43,4 +43,8 @@ def test_backup_now_names_the_volume_of_a_global_service_but_no_unchanged_file(t
         Volume(id="f", spec=VolumeSpec(name="redis.conf", per_node=True, labels={UNTIL_CHANGED_LABEL: ""})),
     ]
     with CliManager(tmp_path, objects=objects) as swarm:
-        assert "each node has its own data: logs\n" in swarm("backup", "--now").stderr
+        said = " ".join(swarm("backup", "--now", code=1).stderr.split())
+        assert "volume logs is not backed up" in said and "redis.conf" not in said
+        swarm("backup", "--status", code=1)
+        swarm(*said.split("`")[-2].split()[1:])
+        swarm("backup", "--now")

@@ -4,6 +4,7 @@ import asyncio
 from dataclasses import replace
 
 import pytest
+import yaml
 
 from compose.convert import convert_stack
 from compose.deployment import request_of
@@ -14,9 +15,10 @@ from manager import query
 from node_agent.volumes.store import LocalVolume, VolumeStore
 from pyswarm.api.node_commands import PathStatus, ProbePaths
 from pyswarm.client import Client
+from pyswarm.diagnosis.backup_protection import describe_left_out, protection
 from pyswarm.objects import Cluster, Service, Volume, volume_name
 from pyswarm.objects.anonymous_volumes import ANONYMOUS, OWNER_SERVICE_LABEL, mounts_of
-from pyswarm.operations.backups.unsaved_data import unsaved_data
+from pyswarm.rules.data.contents import place_of
 from pyswarm.rules.tasks.states import fits_nowhere, live
 from pyswarm.rules.tasks.states import running as is_running
 from pyswarm.rules.volumes.kept_data import is_kept
@@ -149,14 +151,21 @@ def test_an_inherited_volume_is_no_longer_anonymous_on_its_node(tmp_path):
     assert store.get("a-1").labels == labels
 
 
-def test_a_backup_names_what_it_leaves_out(swarm, project):
-    spec, _ = as_project(
-        swarm, project, ["/uploads", "./data:/data", "/var/run/docker.sock:/s", "/:/host:ro"]
-    )
-    binds, anonymous = unsaved_data([spec], [])
-    assert f"nodes: {project}/data (blog_web). " in binds
-    assert ": /uploads (blog_web), /of-image (blog_web). " in anonymous
-    assert unsaved_data([spec], project_volumes(spec, 1)) == [binds]
+def test_a_backup_lacks_written_anonymous_volumes_until_they_are_recorded_or_opted_out(swarm, project):
+    def lacking(spec, volumes=()):
+        contents = (replace(place_of(mount), has_content=True) for mount in spec.task.container.mounts)
+        written = tuple(content for content in contents if content.target == "/uploads")
+        entries = protection(
+            Cluster(id="c"), None, volumes, [Service(id="s", spec=spec, contents=written)], 0
+        )
+        return describe_left_out(entries, ())
+
+    spec, _ = as_project(swarm, project, ["/uploads", "/var/run/docker.sock:/s", "/:/host:ro"])
+    (message,) = lacking(spec)
+    assert message.startswith("volume blog_web:/uploads is not backed up")
+    assert lacking(spec, project_volumes(spec, 1)) == []
+    opted_out, _ = as_project(swarm, project, [yaml.safe_load(message.split("`")[-2])])
+    assert lacking(opted_out) == []
 
 
 def test_a_service_that_is_tied_to_a_lost_node_is_told_how_to_move():

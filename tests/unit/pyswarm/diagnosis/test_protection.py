@@ -8,14 +8,24 @@ import pytest
 
 from manager.notifications import problems
 from pyswarm.api import StateBackup
-from pyswarm.diagnosis.backup_protection import protection
-from pyswarm.objects import Cluster, ImageBackup, Meta, Service, Verification, Volume, VolumeBackups
+from pyswarm.diagnosis.backup_protection import describe_left_out, protection
+from pyswarm.objects import (
+    Cluster,
+    ImageBackup,
+    Meta,
+    MountContent,
+    Service,
+    Verification,
+    Volume,
+    VolumeBackups,
+)
 from pyswarm.rules.volumes.changed_files import UNTIL_CHANGED_LABEL
 from pyswarm.specs import (
     BackupSpec,
     ClusterSpec,
     ContainerSpec,
     DataBackupSpec,
+    Driver,
     Mount,
     ServiceMode,
     ServiceSpec,
@@ -111,6 +121,39 @@ def test_a_volume_is_pending_only_if_it_will_get_a_home_node(spec, statuses):
     assert [entry.status for entry in entries if entry.kind == "volume"] == statuses
 
 
+def driven(**options):
+    return {"driver": Driver(name="local", options=options)}
+
+
+@pytest.mark.parametrize(
+    ("spec", "read_only", "is_lacking"),
+    [
+        ({}, False, False),  # never written
+        ({"per_node": True}, False, True),
+        ({"per_node": True}, True, False),
+        ({"per_node": True, "labels": {"pyswarm.backup": "false"}}, False, False),
+        (driven(type="nfs", device=":/data"), False, True),
+        (driven(type="nfs", device=":/data"), True, False),
+        (driven(type="tmpfs", device="tmpfs"), False, False),
+        (driven(type="none", o="bind", device="/var/log"), False, False),
+    ],
+)
+def test_a_backup_lacks_only_written_data(spec, read_only, is_lacking):
+    service = mounting("app", Mount(source="data", target="/data", read_only=read_only))
+    entries = protection(ALL, None, [Volume(id="v", spec=VolumeSpec(name="data", **spec))], [service], NOW)
+    assert any(entry.is_lacking for entry in entries) == bool(describe_left_out(entries, ())) == is_lacking
+
+
+@pytest.mark.parametrize(
+    ("labels", "status"), [({}, "not protected"), ({"pyswarm.backup": "false"}, "opted out")]
+)
+def test_a_volume_with_a_template_in_its_name_is_listed(labels, status):
+    mount = Mount(source="data-{{.Node.ID}}", target="/data", volume_labels=labels)
+    content = MountContent(source=mount.source, target="/data", has_content=True)
+    entry = protection(ALL, None, [], [replace(mounting("app", mount), contents=(content,))], NOW)[1]
+    assert (entry.name, entry.status, entry.is_lacking) == ("app:/data", status, not labels)
+
+
 def test_writable_bind_mounts_are_listed_as_not_protected(tmp_path):
     def bind(source, **options):
         return Mount(type="bind", source=source, target=source, **options)
@@ -119,7 +162,7 @@ def test_writable_bind_mounts_are_listed_as_not_protected(tmp_path):
         "web", bind("/srv/media/"), bind("/srv/site", read_only=True), bind("/var/run/docker.sock")
     )
     with CliManager(tmp_path, objects=[Cluster(id="c"), web, mounting("job", bind("/srv/media"))]) as pyswarm:
-        rows = map(json.loads, pyswarm("backup", "--status", "--format", "json").stdout.splitlines())
+        rows = map(json.loads, pyswarm("backup", "--status", "--format", "json", code=1).stdout.splitlines())
         assert [(row["Name"], row["Status"], row["Detail"]) for row in rows if row["Kind"] == "bind"] == [
             ("/srv/media", "not protected", "it is a path on the nodes, writable by job, web")
         ]
@@ -167,7 +210,7 @@ def test_a_problem_of_the_states_backup_is_notified(tmp_path, time_left, code, t
 
 def test_a_cluster_without_settings_gets_a_note_and_no_problem(tmp_path):
     with CliManager(tmp_path, objects=[Cluster(id="c"), NEVER]) as pyswarm:
-        assert "volume data not protected" in " ".join(pyswarm("backup", "--status").stdout.split())
+        assert "volume data not protected" in " ".join(pyswarm("backup", "--status", code=1).stdout.split())
         assert "nor are these volumes: data." in " ".join(pyswarm("doctor", "--all").stdout.split())
         assert "--format needs --status" in pyswarm("backup", "--list", "--format", "json", code=None).stderr
 
