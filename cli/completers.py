@@ -15,7 +15,7 @@ lazy from pyswarm.errors import PyswarmError
 lazy from pyswarm.identity.stack_names import IN_ANY_STACK, stack_of
 lazy from pyswarm.objects import Kind
 lazy from pyswarm.remote import node_client
-lazy from pyswarm.rules.volumes.kept_data import is_kept, title_of, without_kept
+lazy from pyswarm.rules.volumes.kept_data import is_kept, list_ordinary, title_of
 
 TIMEOUT = 1.0
 """Seconds to wait for the manager. Short, because the user is waiting at the prompt."""
@@ -31,7 +31,7 @@ def complete(kind: Kind) -> Complete:
             return [node.description.hostname for node in found.nodes]
         if kind == "task":
             return sorted({f"{task.service_name}.{task.slot or task.node_id}" for task in found.tasks})
-        groups = (found.services, found.networks, without_kept(found.volumes), found.secrets, found.configs)
+        groups = (found.services, found.networks, list_ordinary(found.volumes), found.secrets, found.configs)
         return [each.spec.name for group in groups for each in group]
 
     return complete_from(names)

@@ -29,7 +29,7 @@ lazy from pyswarm.identity.stack_names import member_key, stack_filter, stack_of
 lazy from pyswarm.objects import Node, Service, Task, Volume
 lazy from pyswarm.rules.bundles.names import PATH_LABEL
 lazy from pyswarm.rules.stacks.names import check_name
-lazy from pyswarm.rules.volumes.kept_data import without_kept
+lazy from pyswarm.rules.volumes.kept_data import list_ordinary
 lazy from pyswarm.rules.volumes.volume_titles import bound_path
 
 # `Any`: click's parameters and their values.
@@ -362,7 +362,7 @@ def _member(name: str, members: Sequence[str], meanings: Sequence[Meaning]) -> s
 async def short_names(client: Client, project: str, meanings: Sequence[Meaning]) -> dict[str, str]:
     """Map the short names of the project's services and volumes to their full names. Services take precedence."""
     label = [stack_filter(project)]
-    volumes = without_kept(await client.volumes(label)) if "volume" in meanings else ()
+    volumes = list_ordinary(await client.volumes(label)) if "volume" in meanings else ()
     services = await client.services(label) if "service" in meanings else ()
     return {member_key(project, each.spec.name): each.spec.name for each in (*volumes, *services)}
 

@@ -3,6 +3,7 @@
 Names get the stack's prefix as in `docker stack deploy`, and the defaults are the same. `compose.support` lists the
 attributes that a cluster treats differently from a single machine."""
 
+import json
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Literal, cast
@@ -23,13 +24,14 @@ from pyswarm import sops
 from pyswarm.errors import Invalid
 from pyswarm.identity.stack_names import member_name, stack_labels
 from pyswarm.objects import PreviewSettings
-from pyswarm.objects.anonymous_volumes import DISCARD_LABEL
+from pyswarm.objects.anonymous_volumes import DISCARD_LABEL, clean_path
 from pyswarm.rules.containers import capabilities, docker_socket
 from pyswarm.rules.containers.log_drivers import problem
 from pyswarm.rules.containers.mount_options import tmpfs
 from pyswarm.rules.networks import lan_networks
 from pyswarm.rules.tasks.node_paths import SHARED_LABEL
 from pyswarm.rules.validate import IMAGE, JOINING, MAX_CONFIG, MAX_SECRET
+from pyswarm.rules.volumes.directories import NO_BACKUP_LABEL
 from pyswarm.specs import (
     BIND_READ_ONLY,
     DUMP_VOLUME_PATH,
@@ -238,7 +240,13 @@ class _Converter:
         shared = {SHARED_LABEL: "true"} if extra.shared_binds else {}
         spec = ServiceSpec(
             name=self._full_name(name),
-            labels={**deploy.labels, **self._labels, **shared, IMAGE_LABEL: image},
+            labels={
+                **deploy.labels,
+                **self._labels,
+                **shared,
+                **self._backup_labels(service),
+                IMAGE_LABEL: image,
+            },
             task=TaskSpec(
                 container=self._container(name, service, image),
                 resources=convert_fields.resources(service, deploy),
@@ -667,6 +675,16 @@ class _Converter:
         if kind == "image":
             return replace(plain, volume_subpath=mount.image.subpath)
         return self._volume_mount(plain, mount)
+
+    def _backup_labels(self, service: model.Service) -> dict[str, str]:
+        """Return the label that keeps nodes' directories out of the backups. In a mount, it would restart tasks."""
+        targets: list[str] = []
+        for mount in service.volumes:
+            volume = self._project.volumes.get(mount.source) if mount.type == "volume" else None
+            settings = volume.pyswarm if volume and volume.driver_opts else mount.pyswarm
+            if settings and settings.backup is False:
+                targets.append(clean_path(mount.target))
+        return {NO_BACKUP_LABEL: json.dumps(sorted(targets))} if targets else {}
 
     def _volume_mount(self, plain: Mount, mount: model.Mount) -> Mount:
         volume = self._project.volumes.get(mount.source) if mount.source else None

@@ -9,6 +9,7 @@ from itertools import accumulate, chain
 
 from manager.core.state import View
 from manager.mounts import replica_volumes, shared_volumes
+from manager.mounts.bound_directories import list_binding
 from pyswarm.api import Filter, StackSize, TaskCounts
 from pyswarm.docker.labels import KEPT_OF, carries
 from pyswarm.docker.names import did_you_mean, part_of
@@ -252,6 +253,8 @@ def operation_on(view: View, volume: Volume) -> str | None:
 def services_with_volume(view: View, volume: Volume) -> list[Service]:
     """Return the services that use the volume. A per-slot volume (one volume per replica) counts as used until the
     service is scaled down so far that this replica no longer exists."""
+    if volume.node_path:
+        return list_binding(view, volume)
     name, base = volume.spec.name, volume.spec.labels.get(SLOT_OF_LABEL)
     if base is None:
         sharers = shared_volumes.sharers(view, volume)
@@ -294,8 +297,8 @@ def _task_mounts(task: Task, name: str) -> bool:
 
 def _dangling(obj: Object, value: str, view: View) -> bool:
     _one_of("dangling", value.lower(), ("true", "1", "false", "0"))
-    is_restore_point = isinstance(obj, Volume) and is_kept(obj)
-    return not is_restore_point and in_use(obj, view) != (value.lower() in ("true", "1"))
+    is_hidden = isinstance(obj, Volume) and (is_kept(obj) or obj.node_path)
+    return not is_hidden and in_use(obj, view) != (value.lower() in ("true", "1"))
 
 
 _COMMON: Mapping[str, Matcher] = {"id": _id, "label": _label, "name": _name_contains}

@@ -311,7 +311,9 @@ class Agent:
 
     async def _recover_volumes(self) -> VolumeMoves:
         """Finish the snapshots and moves that the previous agent left, and return the component for new ones."""
-        readers = VolumeReaders(self._storage.uses.users_of, self._worker.controls)
+        readers = VolumeReaders(
+            self._storage.uses.users_of, self._worker.controls, self._storage.uses.node_path
+        )
         freezer = VolumeFreezer(self._paths.run / "still", readers.writers_of, self._worker.controls)
         moves = VolumeMoves(
             self._paths.state / "volumes",

@@ -49,7 +49,7 @@ from pyswarm.remote import node_client
 from pyswarm.rules.backups.reference import END_OF_TIME, LATEST, BackupReference
 from pyswarm.rules.volumes import left_data
 from pyswarm.rules.volumes.earlier_states import VolumePoint
-from pyswarm.rules.volumes.kept_data import without_kept
+from pyswarm.rules.volumes.kept_data import list_ordinary
 from pyswarm.rules.volumes.volume_owners import answers_to, display_name
 from pyswarm.specs import Driver, VolumeSpec
 from pyswarm.status.wording import COPY_STEPS, MOVE_STEPS
@@ -160,7 +160,7 @@ async def mountpoint(client: Client) -> str:
 async def list_volumes(client: Client, filters: tuple[str, ...], format: str, quiet: bool) -> None:
     """List volumes. Each copy is shown with its node, its size and the service that last wrote to it."""
     found = sorted(
-        without_kept(await client.volumes(values.filters(filters))),
+        list_ordinary(await client.volumes(values.filters(filters))),
         key=lambda each: human.natural(each.spec.name),
     )
     base = "" if quiet else await mountpoint(client)

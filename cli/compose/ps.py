@@ -31,7 +31,7 @@ from pyswarm.identity.stack_names import read_stack_label, stack_of
 from pyswarm.objects import Service, Task
 from pyswarm.plumbing.clock import rfc3339, rfc3339_nanos
 from pyswarm.remote import node_client
-from pyswarm.rules.volumes.kept_data import without_kept
+from pyswarm.rules.volumes.kept_data import list_ordinary
 from pyswarm.specs import PortConfig
 lazy from cli.commands.container import processes
 lazy from deployer.credentials import read_config
@@ -382,7 +382,7 @@ async def volumes(scope: Scope, format: str, quiet: bool, names: tuple[str, ...]
     }
     shown = [
         row(volume.spec.labels, Driver=volume.spec.driver.name, Name=volume.spec.name)
-        for volume in without_kept(await scope.client.volumes())
+        for volume in list_ordinary(await scope.client.volumes())
         if volume.spec.name in used or (not names and stack_of(volume) == scope.name)
     ]
     click.echo(formatted(shown, VOLUMES, format, quiet), nl=False)

@@ -115,8 +115,13 @@ def _settings(project: Project) -> dict[str, PyswarmMount]:
                 continue
             path = project_path(project, mount.source) if mount.type == "bind" else ""
             place = project.place("services", name, "volumes", index, "x-pyswarm")
+            if not path and mount.type == "bind" and mount.pyswarm == PyswarmMount(backup=False):
+                continue  # see `NO_BACKUP_LABEL`
             if not path:
-                raise ComposeErrors([Problem("x-pyswarm on a mount applies only to a relative bind", *place)])
+                text = (
+                    "x-pyswarm on a mount applies only to a relative bind, or as `backup: false` to any bind"
+                )
+                raise ComposeErrors([Problem(text, *place)])
             if settings.setdefault(path, mount.pyswarm) != mount.pyswarm:
                 raise ComposeErrors(
                     [Problem(f"another mount of {path} has other settings: keep one", *place)]

@@ -22,7 +22,7 @@ from pyswarm.operations.volumes import deletion as volume_deletion
 from pyswarm.plumbing.clock import RandomIds
 from pyswarm.remote import node_client
 from pyswarm.rules.volumes.data_loss import mounted_names
-from pyswarm.rules.volumes.kept_data import without_kept
+from pyswarm.rules.volumes.kept_data import list_ordinary
 
 Row = Mapping[str, Any]
 
@@ -42,7 +42,7 @@ async def _records(client: Client, pairs: tuple[tuple[str, str], ...] = ()) -> d
     base = f"{(await client.info()).state_dir}/agent/volumes"
     return {
         volume.spec.name: structs.volume(volume, f"{base}/{volume.spec.name}/_data")
-        for volume in without_kept(await client.volumes(pairs))
+        for volume in list_ordinary(await client.volumes(pairs))
     }
 
 

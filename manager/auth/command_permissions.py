@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Any, cast
 
-from manager.auth import builds, reserved_hosts
+from manager.auth import builds, directories, reserved_hosts
 from manager.auth.rbac import Access, is_privileged
 from manager.auth.redaction import without_auth
 from manager.core.state import View
@@ -202,6 +202,7 @@ def authorize(access: Access, view: View, command: NodeCommand) -> NodeCommand:
     if access.everything:
         return command
     arguments = arguments_of(command)
+    directories.authorize_command(access.name, command.verb, arguments)
     if command.verb == BuildImage.verb:
         stack = str(arguments.get("stack", ""))
         if IS_ALWAYS_CONFINED.holds(view.stack(stack).kind) and access.may("operator", stack):

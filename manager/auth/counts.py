@@ -126,7 +126,7 @@ def _specs(objects: Iterable[Object | None], stack: str | None = None) -> list[S
                 | Config()
             ):
                 specs.append(obj.spec)
-            case Volume(owner=None) if SLOT_OF_LABEL not in obj.spec.labels:
+            case Volume(owner=None, node_path="") if SLOT_OF_LABEL not in obj.spec.labels:
                 specs.append(obj.spec)
             case _:
                 pass

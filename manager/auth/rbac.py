@@ -16,7 +16,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Self
 
-from manager.auth import counts, previews, privileges, quotas, reserved_hosts, reserved_secrets
+from manager.auth import counts, directories, previews, privileges, quotas, reserved_hosts, reserved_secrets
 from manager.auth.claims import ClaimCheck
 from manager.core.built_in import DEFAULT_NETWORK
 from manager.core.state import Changed, View, named_volumes
@@ -179,6 +179,7 @@ class Access:
             if isinstance(changed.after, Service):
                 self._authorize_service(view, changed.before, changed.after)
             if isinstance(changed.after, Volume):
+                directories.authorize_change(self.name, changed.of(Volume)[0], changed.after)
                 previous = changed.before.spec if isinstance(changed.before, Volume) else VolumeSpec()
                 self._refuse(
                     f"volume {_name(changed.after)}", privileges.of_volume(changed.after.spec, previous)
@@ -226,6 +227,8 @@ class Access:
     def authorize_backups(self, view: View, name: str) -> None:
         """Raise PermissionDenied unless the user may read the backups of the volume `name`, which need not exist."""
         volume = view.by_name(Volume, name)
+        if not self.everything:
+            directories.refuse(self.name, [name])
         if not self.everything and (volume is None or not self.may("operator", stack_of(volume))):
             raise PermissionDenied(
                 f"{self.name} may not read the backups of volume {name}: this requires the operator role for its "
@@ -340,6 +343,7 @@ class Access:
         for file in (file for file in after.spec.task.container.secrets if file not in mounted):
             self._refuse_reserved(file.source_name, reserved_hosts.setting_of_secret(view, file.source_id))
         self._refuse(f"service {after.spec.name}", privileges.of_task(after.spec.task))
+        directories.authorize_mounts(self.name, after.spec)
         if not self.may("operator"):
             _authorize_references(view, after.spec, stack_of(after))
         for version in (before, after):

@@ -202,6 +202,7 @@ class Tables:
             Volume,
             lambda v: ("scratch",) if v.is_scratch else ("replaced",) if v.gets_new_data else (),
         )
+        self.directories = self._index(Volume, lambda v: ("",) if v.node_path else ())
         self.volumes_by_backup_source = self._index(Volume, _list_restore_sources)
         self.services_by_previous_file = self._index(
             Service, lambda s: _files(s.previous_spec.task) if s.previous_spec else ()
@@ -434,6 +435,10 @@ class View:
     def is_copy_source(self, name: str) -> bool:
         """Return whether the volume `name` is being copied into another."""
         return self._tables.volumes_by_source.has(name)
+
+    def directories(self) -> list[Volume]:
+        """Return the volumes that stand for the nodes' directories."""
+        return self._tables.directories.get("")
 
     def scratch_volumes(self) -> list[Volume]:
         return self._tables.volumes_by_role.get("scratch")

@@ -11,6 +11,7 @@ from manager.data.replacements.states import Replacements
 from manager.data.replicas.failover import VolumeFailover
 from manager.data.restore_points.replaced import ReplacedPoints
 from manager.data.restore_points.retention import RestorePointCollector
+from manager.data.volumes.directories import DirectoryRecorder
 from manager.data.volumes.discovery import HomeFinder
 from manager.data.volumes.group_settings import GroupSettings
 from manager.data.volumes.groups import GroupRecorder
@@ -64,6 +65,7 @@ def reconcilers(
         PreviewVolumes(),
         LeftData(),
         PathRecorder(),
+        DirectoryRecorder(),
         GroupRecorder(),
         Replacements(),
         VolumeMoves(),

@@ -173,4 +173,4 @@ def alias(view: View, name: str) -> str:
 def named(view: View, ref: str) -> list[Volume]:
     """Return the volumes that `SERVICE[.REPLICA]:PATH` may mean. One that is in use hides those that it superseded."""
     volumes = [volume for volume in view.volumes() if answers_to(volume, ref)]
-    return [volume for volume in volumes if owner(view, volume)] or volumes
+    return [v for v in volumes if (not v.is_unused if v.node_path else owner(view, v))] or volumes

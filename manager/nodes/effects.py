@@ -10,7 +10,7 @@ from manager.nodes.reboot_waits import can_move
 from pyswarm.docker.human import count
 from pyswarm.objects import Cluster, Node, Task
 from pyswarm.rules.tasks.states import live
-from pyswarm.rules.volumes.kept_data import without_kept
+from pyswarm.rules.volumes.kept_data import list_ordinary
 from pyswarm.status.phrases import phrase
 
 
@@ -33,7 +33,7 @@ def describe_reboots(staged: Staged) -> Iterator[Draft]:
             yield Draft("changes", phrase("Other nodes first take over {}", describe_group(view, moving)))
         if staying := [task for task in tasks if task not in moving]:
             yield Draft("pauses", phrase("{}, until {} is back", describe_group(view, staying), name))
-        if volumes := without_kept(volume for volume in view.volumes() if volume.node_id == node.id):
+        if volumes := list_ordinary(volume for volume in view.volumes() if volume.node_id == node.id):
             yield Draft("stays", phrase("The volumes on {}: {}", name, list_names(volumes)))
 
 

@@ -8,14 +8,14 @@ from pyswarm.rules.nodes.held_images import name_images
 from pyswarm.rules.services.jobs import overlap_warnings
 from pyswarm.rules.tasks.states import lost
 from pyswarm.rules.volumes.data_loss import removal_warnings
-from pyswarm.rules.volumes.kept_data import cause_of, is_kept, title_of, without_kept
+from pyswarm.rules.volumes.kept_data import cause_of, is_kept, list_ordinary, title_of
 from pyswarm.status.risks import RiskCode, new_risk
 
 
 def find_removed_data(staged: Staged) -> Iterator[Reason]:
     for node in list_removed(staged):
         nodes, services = list(staged.view.nodes()), list(staged.view.services())
-        for volume in without_kept(staged.view.volumes()):
+        for volume in list_ordinary(staged.view.volumes()):
             for text in removal_warnings(node, nodes, [volume], services):
                 yield new_risk(RiskCode.NODE_HAS_DATA, text, node=node.id, volume=volume.spec.name)
         points = (v for v in staged.view.volumes() if v.node_id == node.id and is_kept(v))

@@ -63,7 +63,7 @@ def _is_declared(volume: Volume) -> bool:
     labels = volume.spec.labels
     return (
         volume.owner is None
-        and not volume.is_scratch
+        and not (volume.is_scratch or volume.node_path)
         and SLOT_OF_LABEL not in labels
         and KEPT_OF not in labels
     )

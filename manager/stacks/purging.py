@@ -8,12 +8,12 @@ from pyswarm.errors import NotFound, PermissionDenied
 from pyswarm.identity.stack_names import shared_name
 from pyswarm.objects import Object, StackVariables, Volume
 from pyswarm.rules.backups.choice import find_last_removal
-from pyswarm.rules.volumes.kept_data import is_kept, is_unfinished, without_kept
+from pyswarm.rules.volumes.kept_data import is_kept, is_unfinished, list_ordinary
 from pyswarm.rules.volumes.volume_owners import display_name
 
 
 def has_data(view: View, stack: str) -> bool:
-    return bool(without_kept(view.stack(stack).members(Volume)) or _list_variables(view, stack))
+    return bool(list_ordinary(view.stack(stack).members(Volume)) or _list_variables(view, stack))
 
 
 def _list_variables(view: View, stack: str) -> list[StackVariables]:
@@ -24,7 +24,7 @@ def remove_data(tx: Transaction, stack: str) -> list[DeployAction]:
     """Remove the volumes, variables and key of a stack whose removal is staged.
 
     A volume stays if another service mounts it. Raises InUse while one is being moved, copied or restored."""
-    volumes = sorted(without_kept(tx.view.stack(stack).members(Volume)), key=display_name)
+    volumes = sorted(list_ordinary(tx.view.stack(stack).members(Volume)), key=display_name)
     unshared = [volume for volume in volumes if not (volume.is_scratch or users_of(tx.view, volume))]
     for volume in unshared:
         remove(tx, "volume", volume.id, force=False)

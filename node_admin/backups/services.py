@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from pyswarm.client import Client
 from pyswarm.diagnosis import explanations
 from pyswarm.objects import Node, Service, Volume
-from pyswarm.objects.anonymous_volumes import clean_path
+from pyswarm.objects.anonymous_volumes import clean_path, is_within
 from pyswarm.plumbing.clock import Clock
 from pyswarm.rules.backups.image_rules import images_of
 from pyswarm.rules.data.mounts import is_machine_path
@@ -130,9 +130,11 @@ def _placement_problems(
     paths = bound_paths(service.spec) + device_paths(service.spec, cluster.volumes)
     if pinned:  # such as a migrated project, which also needs the files that it only reads
         paths = _node_paths(service.spec, cluster.volumes)
+    restored = [v.node_path for v in cluster.volumes if v.node_path and v.node_id in remaining]
+    paths = [path for path in paths if not any(is_within(path, top) for top in restored)]
     if lost := [path for path in paths if service.path_nodes.get(path) not in remaining]:
         yield (
-            f"directory {', '.join(lost)} of {name}: backups do not hold a node's directories. Copy it to this "
+            f"directory {', '.join(lost)} of {name}: it was not restored. Copy it to this "
             "machine from your own backup"
         )
     tied = any(node_id not in remaining for node_id in service.path_nodes.values())

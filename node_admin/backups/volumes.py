@@ -7,6 +7,7 @@ file.
 from collections.abc import Iterator, Sequence
 from contextlib import aclosing
 
+from node_admin.backups import directories
 from node_admin.backups.images import chunks
 from pyswarm.api.node_commands import LoadVolume, SaveVolume
 from pyswarm.errors import Conflict
@@ -30,7 +31,11 @@ async def groups(client: Client) -> Sequence[Sequence[Volume]]:
     Only volumes whose data is stored on one particular node are included, and no restore points.
     """
     view = await cluster_view(client)
-    return list(volume_groups.groups(view, lambda volume: bool(volume.node_id) and not is_kept(volume)))
+    return list(
+        volume_groups.groups(
+            view, lambda volume: bool(volume.node_id) and not (is_kept(volume) or volume.is_unused)
+        )
+    )
 
 
 async def cluster_view(client: Client) -> View:
@@ -56,6 +61,7 @@ async def save(client: Client, writer: Writer, on_event: OnEvent) -> Sequence[st
         if home is None or home.status.state != NodeState.READY:
             host = home.description.hostname if home is not None else group[0].node_id
             raise Conflict(f"volume {name} cannot be saved: node {host}, which has its data, is unreachable")
+        group = await directories.select_savable(client, group, on_event)
         with_repository = [volume for volume in group if volume.spec.own_destination]
         pending = [volume for volume in group if not volume.spec.own_destination]
         if with_repository and pending:
@@ -97,6 +103,8 @@ def _names(volumes: Sequence[Volume]) -> str:
 async def load(client: Client, name: str, archive: Iterator[bytes]) -> None:
     """Load a volume's data from a backup onto the manager's node, and assign the volume to that node."""
     volume = await client.get(Volume, name)
+    if volume.node_path:
+        await directories.prepare_load(client, volume)
     await node_client.ask(
         client, LoadVolume(name=name, labels=dict(volume.spec.labels)), data=chunks(archive)
     )

@@ -11,19 +11,28 @@ from node_agent.storage import confined
 from node_agent.storage.tree_copy import copy_into, copy_tree
 from node_agent.task.disks import ANSWER_TIME
 from node_agent.task_storage.disks.guard import DiskGuard
+from node_agent.task_storage.disks.inspection import is_on_own_disk
 from node_agent.task_storage.project import record
 from node_agent.threads import in_thread
 from node_agent.volumes import disk
 from node_agent.volumes.copy import TAR, clone_links, digest
 from node_agent.volumes.kept import KeptVolumes
 from node_agent.volumes.moves import VolumeMoves
-from node_agent.volumes.programs import output
+from node_agent.volumes.programs import output, shell
 from pyswarm.api import node_commands as ask
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.host.path_status import path_status
 from pyswarm.objects.anonymous_volumes import clean_path
 from pyswarm.plumbing.concurrency import unbroken, within
 from pyswarm.rules.bundles.names import CONTENT
+from pyswarm.rules.volumes.directories import is_directory_data
+
+_MEASURE = r"""
+timeout 2 find "$1" -xdev -printf '%b\n' 2> /dev/null | awk '{ blocks += $1 } END { printf "%.0f ", blocks * 512 }'
+echo "${PIPESTATUS[0]}"
+"""
+"""A script that prints the bytes which it could count in time, and the exit code of `timeout`."""
+_TIMED_OUT = b"124"
 
 
 class PathCommands:
@@ -34,6 +43,8 @@ class PathCommands:
         return {
             **on(ask.ProbePaths, self._probe),
             **on(ask.DigestPath, lambda request, _: digest(Path(request.path).resolve())),
+            **on(ask.MeasurePath, self._measure),
+            **on(ask.AttachPath, self._attach),
             **on(ask.CopyPaths, self._copy),
             **on(ask.CloneVolume, partial(self._sparing_source, self._clone)),
             **on(ask.FindSwapObstacle, lambda request, _: in_thread(self._find_swap_obstacle, request.name)),
@@ -50,6 +61,23 @@ class PathCommands:
             if seems_empty and await self._disks.has_data_on_missing_disk(Path(clean_path(path))):
                 statuses[path] = ask.PathStatus(is_directory=True, has_content=True, identity="missing disk")
         return statuses
+
+    async def _measure(self, request: ask.MeasurePath, exchange: Exchange) -> ask.PathSize | None:
+        path = await asyncio.to_thread(Path(clean_path(request.path)).resolve)
+        if not await asyncio.to_thread(lambda: is_on_own_disk(path) and path.exists()):
+            return None
+        size, status = (await shell(_MEASURE, path)).split()
+        return ask.PathSize(size=int(size), is_whole=status != _TIMED_OUT)
+
+    async def _attach(self, request: ask.AttachPath, exchange: Exchange) -> ask.Nothing:
+        path = Path(clean_path(request.path))
+        # The empty mount point would pass for the data, or take it in place of the disk.
+        if await self._disks.has_data_on_missing_disk(path):
+            raise Invalid(f"the disk that holds {path} is not mounted")
+        if request.must_exist and not await asyncio.to_thread(path.exists):
+            raise Invalid(f"{path} does not exist on its node")
+        await asyncio.to_thread(self._moves.attach, request.name, str(path), request.destination)
+        return {}
 
     async def _waive_disk(self, request: ask.WaiveDisk, exchange: Exchange) -> ask.Nothing:
         if not all(path.startswith("/") and "\0" not in path for path in request.paths):
@@ -121,7 +149,9 @@ class PathCommands:
     def _find_swap_obstacle(self, name: str) -> str:
         """New data is made among the node's volumes and renamed into place, which cannot reach another disk."""
         data = self._moves.data(name)
-        if any(path.is_symlink() or path.is_mount() for path in (data, data.parent)):
+        if not is_directory_data(name) and any(
+            path.is_symlink() or path.is_mount() for path in (data, data.parent)
+        ):
             return (
                 f"the data of volume {name} cannot be replaced, because {data} is mounted or linked from another "
                 "place: give the service a bind mount of that place instead, and run this command again"

@@ -75,7 +75,7 @@ class VolumeCommands:
 
     async def _list(self, request: ask.ListVolumes, exchange: Exchange) -> list[ask.Struct]:
         uses = await asyncio.to_thread(self._storage.uses.list)
-        return [_volume(use) for use in uses if use.tasks or not use.volume.is_kept]
+        return [_volume(use) for use in uses if use.tasks or not (use.volume.is_kept or use.volume.node_path)]
 
     async def _copies(self, request: ask.VolumeCopies, exchange: Exchange) -> list[ask.Struct]:
         found = [use.volume for use in await asyncio.to_thread(self._storage.uses.list)]

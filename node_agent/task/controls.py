@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
 
 from node_agent.interfaces import added_groups
 from node_agent.task.lifecycle import STOP_PER_SPEC, StopOverrides
@@ -23,8 +24,8 @@ class TaskControls:
         """Called before a container's processes start or resume, with the id of its task or standalone container."""
 
     def assigned_tasks(self) -> Sequence[Task]:
-        """Return this node's tasks. Safe to call from a thread."""
-        return [supervisor.task for supervisor in list(self._supervisors.values())]
+        """Return this node's tasks with their present status. Safe to call from a thread."""
+        return [replace(each.task, status=each.status) for each in list(self._supervisors.values())]
 
     def started(self, task_id: str) -> Supervisor:
         """Return the supervisor of a task whose container is running. Raises NotFound for any other task."""

@@ -151,7 +151,7 @@ class Storage:
     def _inspect(self, task: Task, mount: Mount) -> Finding:
         found = self._inspect_files(task, mount)
         node_path = mount.source if mount.type == "bind" else bound_device(mount.volume_driver)
-        if found.database and node_path:
+        if node_path:
             return replace(found, is_on_own_disk=is_on_own_disk(Path(node_path)))
         return found
 

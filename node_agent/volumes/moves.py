@@ -19,13 +19,12 @@ import logging
 from collections import defaultdict
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Mapping
 from contextlib import AsyncExitStack, aclosing, asynccontextmanager, nullcontext, suppress
-from functools import partial
 from itertools import chain
 from pathlib import Path
 
 from node_agent.storage import mounts
 from node_agent.threads import in_thread
-from node_agent.volumes import disk
+from node_agent.volumes import directories, disk
 from node_agent.volumes.backup import VolumeBackups
 from node_agent.volumes.copies import COPIED, RECEIVED, WRITER, mark_generation, stored_data
 from node_agent.volumes.copy import (
@@ -45,8 +44,15 @@ from node_agent.volumes.freeze import FreezeHooks, VolumeFreezer
 from node_agent.volumes.kept import KeptVolumes
 from node_agent.volumes.peer_transfer import ExpectedTransfer, PeerTransfers, Target
 from node_agent.volumes.readers import VolumeReaders
-from node_agent.volumes.store import LocalVolume, VolumeStore, check_name, is_empty, remove_tree
-from pyswarm.errors import Conflict, PyswarmError, Unavailable
+from node_agent.volumes.store import (
+    LocalVolume,
+    VolumeStore,
+    check_name,
+    empty_directory,
+    is_empty,
+    remove_tree,
+)
+from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable
 from pyswarm.host import durable, full_disk, presence
 from pyswarm.objects import Generation
 from pyswarm.plumbing.clock import Clock, RandomIds
@@ -211,7 +217,31 @@ class VolumeMoves:
 
     def hold(self, hooks: Mapping[str, FreezeHooks], report: Callable[[float], object] = float) -> Freeze:
         """Return a function that pauses the containers which use these volumes; see `VolumeFreezer.hold`."""
-        return partial(self.freezer.hold, hooks, report)
+
+        @asynccontextmanager
+        async def freeze() -> AsyncGenerator[None]:
+            async with self.freezer.hold(hooks, report):
+                await unbroken(asyncio.to_thread(self._copy_bound_files, hooks))
+                yield
+
+        return freeze
+
+    def _copy_bound_files(self, names: Iterable[str]) -> None:
+        for name in names:
+            if (path := self._real_path(name)) and not path.is_dir():
+                directories.copy_file(path, self._store.data(name))
+
+    def attach(self, name: str, path: str, destination: str) -> None:
+        """Let a volume stand for a path of this node. `destination` is that of the backups. Blocks."""
+        own = [self._root.parent, *([Path(destination)] if destination.startswith("/") else [])]
+        real = directories.resolve(path, written=self.readers.list_written_paths(), own=own)
+        self._store.put(LocalVolume(name=name, node_path=path, real_path=str(real)))
+
+    def _real_path(self, name: str) -> Path | None:
+        with suppress(NotFound):
+            if path := self._store.describe(name).real_path:
+                return Path(path)
+        return None
 
     async def restore(self, name: str, repository: Repository, snapshot: str, number: str = "") -> str:
         """Download a backup next to the data of the volume `name`. A later call to `settle` swaps it into place.
@@ -433,8 +463,9 @@ class VolumeMoves:
             # Marked first: new data under the old generation would be replicated over the old data's replicas.
             for name, volume in volumes.items():
                 mark_generation(self._root / name, from_json(volume.get("generation")), volume["inode"])
-            for name, volume in volumes.items():
-                self._swap(name, volume["inode"])
+            # Only a directory's copy is likely to fail, and no volume has changed by then.
+            for name in sorted(volumes, key=lambda name: self._real_path(name) is None):
+                self._swap(name, volumes[name]["inode"])
             for name, volume in volumes.items():
                 self._settle(name, volume["labels"], plan["copied"])
             kept = {name: self._register_kept(name) for name in volumes}
@@ -451,6 +482,13 @@ class VolumeMoves:
         home = self._root / name
         data, arriving = home / "_data", home / "arriving"
         if not presence.exists(arriving):
+            return
+        if path := self._real_path(name):
+            if arriving.stat().st_ino == inode:
+                directories.replace_content(path, arriving, home / "replaced")
+                mounts.exchange(arriving, data)  # the generation's mark names this inode
+            empty_directory(data)
+            remove_tree(arriving)
             return
         self._clear_replaced(name)
         if not presence.exists(data):

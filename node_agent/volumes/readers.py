@@ -12,6 +12,7 @@ from node_agent.threads import in_thread
 from pyswarm.objects import Task
 from pyswarm.objects.volumes import only_reads
 from pyswarm.plumbing.concurrency import run_concurrently
+from pyswarm.rules.volumes.directories import is_writing, written_paths
 
 
 class ReaderControls(Protocol):
@@ -25,15 +26,32 @@ class ReaderControls(Protocol):
 class VolumeReaders:
     """Tells the readers of this node's volumes from their writers, and restarts the readers."""
 
-    def __init__(self, users: Callable[[str], Sequence[str]], controls: ReaderControls) -> None:
-        """`users` returns the ids of the tasks and standalone containers that have mounted a volume."""
+    def __init__(
+        self,
+        users: Callable[[str], Sequence[str]],
+        controls: ReaderControls,
+        node_path: Callable[[str], str] = lambda name: "",
+    ) -> None:
+        """`users` returns the ids of the tasks and standalone containers that have mounted a volume. `node_path`
+        returns the directory that a volume stands for, or ""."""
+        self._node_path = node_path
         self._users = users
         self._controls = controls
 
     def writers_of(self, name: str) -> Sequence[str]:
         """Return the volume's users, except those that are known only to read it. Blocks."""
+        if path := self._node_path(name):
+            return [
+                task.layer or task.id for task in self._controls.assigned_tasks() if is_writing(task, path)
+            ]
         readers = self._readers_of([name]).values()
         return [user for user in self._users(name) if user not in readers]
+
+    def list_written_paths(self) -> set[str]:
+        """Return the node's paths that its tasks bind writable."""
+        return written_paths(
+            m for task in self._controls.assigned_tasks() for m in task.spec.container.mounts
+        )
 
     def _readers_of(self, names: Collection[str]) -> Mapping[str, str]:
         """Map each reading task's id to its id as a user, which for a standalone container is the container's."""

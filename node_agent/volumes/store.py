@@ -59,6 +59,10 @@ class LocalVolume:
     kept_at: float = 0.0
     """When it became a restore point, if that was after its creation."""
     was_anonymous: bool = False
+    node_path: str = ""
+    """The bound path that it stands for. See `node_agent.volumes.directories`."""
+    real_path: str = ""
+    """The same without symbolic links."""
 
     @property
     def is_anonymous(self) -> bool:
@@ -160,6 +164,11 @@ class VolumeStore:
                 self._write(known)
             return self._changed(known, volume.options) if change else known
 
+    def put(self, volume: LocalVolume) -> None:
+        """Create a volume, or replace its record."""
+        if self.create(volume) != volume:
+            self._write(volume)
+
     def _add(self, volume: LocalVolume) -> None:
         _check_options(volume)
         data = self.data(volume.name)
@@ -188,6 +197,8 @@ class VolumeStore:
 
     def attach(self, volume: LocalVolume) -> Path:
         """Return the directory with the volume's content, mounting it first if it has an external source."""
+        if volume.real_path and Path(volume.real_path).is_dir():
+            return Path(volume.real_path)
         data = self.data(volume.name)
         is_external = volume.options.get("device") or volume.options.get("type")
         if _is_stale_bind(volume, data):

@@ -171,7 +171,7 @@ class VolumeUses:
             volume = use.volume
             if use.tasks or volume.name in keep or (only and volume.name not in only):
                 continue
-            if volume.is_kept or not (volume.is_anonymous or all_volumes):
+            if volume.is_kept or volume.node_path or not (volume.is_anonymous or all_volumes):
                 continue
             with suppress(NotFound):  # during a long prune, the leader may complete a removal first
                 if not self._volumes.is_damaged(volume.name):  # its lost labels might have protected it
@@ -185,6 +185,12 @@ class VolumeUses:
             mountpoint=str(self._volumes.data(volume.name)),
             tasks=tuple(users_of.get(volume.name, ())),
         )
+
+    def node_path(self, name: str) -> str:
+        """Return the node's directory that a volume stands for, or ""."""
+        with suppress(NotFound):
+            return self._volumes.describe(name).node_path
+        return ""
 
     def users_of(self, name: str) -> Sequence[str]:
         """Return the local tasks and standalone containers that use a volume."""

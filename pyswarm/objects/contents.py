@@ -32,7 +32,7 @@ class MountContent(Message):
     image: str = ""
     """Only in a volume's record: the image that last opened the database, at `target`. An upgrade needs it."""
     is_on_own_disk: bool = False
-    """Whether the database is in a node's directory that is known not to be shared storage, such as NFS."""
+    """Whether the mount is of a node's directory that is known not to be shared storage, such as NFS."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -436,6 +436,10 @@ class Volume(Message):
     original_owner: VolumeOwner | None = None
     original_series: str = ""
     """In the kept volume of a removed one: what it takes to create that again, and to continue its backups."""
+    node_path: str = ""
+    """The directory on the home node that this record stands for. See `pyswarm.rules.volumes.directories`."""
+    is_unused: bool = False
+    """With `node_path`: whether the record only remains for its restore points."""
 
     @property
     def operation(self) -> Operation | None:

@@ -11,7 +11,7 @@ from deployer.projects.steps import RemoveImage, RemoveUnused, RemoveVolume, Ste
 from pyswarm.identity.stack_names import read_stack_label, stack_of
 from pyswarm.images.references import tagged
 from pyswarm.objects import SLOT_OF_LABEL, Service, Volume
-from pyswarm.rules.volumes.kept_data import without_kept
+from pyswarm.rules.volumes.kept_data import list_ordinary
 lazy from compose.builds import image_name
 lazy from compose.project import Project
 
@@ -55,7 +55,7 @@ def plan_clean_up(before: Observed, resources: Resources, options: DownOptions) 
 
 def _remove_volumes(observed: Observed, resources: Resources) -> Iterator[Step]:
     """Delete the project's volumes, and report each one that must stay."""
-    for volume in without_kept(resources.volumes):
+    for volume in list_ordinary(resources.volumes):
         if stack_of(volume) != observed.name:
             continue
         if (reason := _find_reason_to_keep(observed, volume)) is None:

@@ -13,7 +13,7 @@ from manager.data.backups.log_ranges import UPLOAD_WAIT, list_log_ranges
 from manager.data.backups.runs import list_uncovered
 from manager.data.restore_points.derived import derive_restore_points
 from manager.data.restore_points.places import locate
-from manager.data.restore_points.recording import find_backed_up_volume, list_binds
+from manager.data.restore_points.recording import find_backed_up_volume, list_unrecorded_binds
 from manager.data.restore_points.retention import list_backups
 from manager.data.transfers.transfer import ask_node, list_request
 from pyswarm.api import LogRange, RestorePointsRequest, RestorePointsResponse
@@ -83,7 +83,7 @@ class RestorePointCatalog:
             return RestorePointsResponse(
                 restore_points=tuple(locate(view, point) for point in points),
                 ranges=tuple(span for answer in answers for span in answer.ranges),
-                uncovered=(*list_uncovered(view, stack), *list_binds(view, stack)),
+                uncovered=(*list_uncovered(view, stack), *list_unrecorded_binds(view, stack)),
                 warnings=tuple(answer.warning for answer in answers if answer.warning),
             )
 

@@ -70,7 +70,7 @@ def _choose_volume(task: Task, data_path: str, volumes: Sequence[Volume]) -> str
     """Return the database's own volume or, if that is not backed up, another one that the task mounts."""
     names = {volume.spec.name for volume in volumes}
     mounts = sorted(mounts_of(task), key=lambda mount: clean_path(mount.target) != data_path)
-    return next(name for mount in mounts if (name := volume_name(task, mount)) in names)
+    return next((name for mount in mounts if (name := volume_name(task, mount)) in names), min(names))
 
 
 async def await_dumps(controller: Controller, clock: Clock, volumes: Sequence[Volume]) -> DumpPlan:

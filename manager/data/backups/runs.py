@@ -169,4 +169,8 @@ def list_omitted(view: View, stack: str, run: BackupRun, saved: Iterable[str]) -
 
 def _list_data_volumes(view: View, stack: str) -> list[Volume]:
     volumes = sorted(view.stack(stack).members(Volume), key=lambda volume: volume.spec.name)
-    return [v for v in volumes if not (v.is_scratch or exclusion(v) == "kept" or holds_unchanged_file(v))]
+    return [
+        v
+        for v in volumes
+        if not (v.is_scratch or exclusion(v) in ("kept", "unused") or holds_unchanged_file(v))
+    ]

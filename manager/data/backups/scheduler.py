@@ -19,10 +19,11 @@ from manager.data.backups.attempts import Attempt
 from manager.data.backups.dumps import await_dumps, record_dump
 from manager.data.backups.pruning import Pruning, is_current
 from manager.data.backups.rounds import ADMISSION_TIME, Round, in_turn, list_repositories
-from manager.data.backups.runs import BackupRun, merge_freezes, plan_runs
+from manager.data.backups.runs import BackupRun, Group, merge_freezes, plan_runs
 from manager.data.backups.steps import Part, on_all_nodes
 from manager.data.replicas.replication import is_untried, next_backup
 from manager.data.requests.restore_members import group_to_record
+from manager.data.transfers.directories import attach_directories
 from manager.data.transfers.locks import Holder, Waiting
 from manager.data.transfers.stored_data import require_data
 from manager.data.transfers.transfer import ask_node, backup_of, list_request
@@ -160,8 +161,14 @@ class BackupScheduler(ScheduledWork):
                 lambda view: {v.id: destination_of(view, v) for v in volumes}
             ),
         )
-        async with AsyncExitStack() as commands:
-            parts = await self._save(commands, attempt, round)
+        cluster = await self._controller.read(lambda view: view.settings)
+        refusals = await attach_directories(self._broker, cluster, volumes)
+        # A directory that cannot be saved must not take the rest of its group along.
+        parts = [Part([v], error=refusals[v.spec.name]) for v in volumes if v.spec.name in refusals]
+        groups = [[volume for volume in group if volume.spec.name not in refusals] for group in run.groups]
+        if any(groups) and not (attempt.is_pointless(parts) and run.due <= {p.volumes[0].id for p in parts}):
+            async with AsyncExitStack() as commands:
+                parts += await self._save(commands, attempt, round, list(filter(None, groups)))
         failures = {part: await self._explain(part, attempt) for part in parts}
         for part in parts:
             # After a failed dump, the older backups have the last good ones.
@@ -175,9 +182,10 @@ class BackupScheduler(ScheduledWork):
             round.record_last = record
             round.closed.set()
 
-    async def _save(self, commands: AsyncExitStack, attempt: Attempt, round: Round) -> Sequence[Part]:
+    async def _save(
+        self, commands: AsyncExitStack, attempt: Attempt, round: Round, groups: Sequence[Group]
+    ) -> Sequence[Part]:
         """Have the nodes freeze and upload the volumes."""
-        groups = attempt.run.groups
         attempt.dumps = {
             group[0].id: await await_dumps(self._controller, self._clock, group) for group in groups
         }

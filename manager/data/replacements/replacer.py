@@ -9,6 +9,7 @@ from functools import partial
 from manager.core.state import View
 from manager.data.replacements.restore_sources import source_of
 from manager.data.replacements.swaps import list_replacements
+from manager.data.transfers.directories import attach_directories
 from manager.data.transfers.steps import StepWork
 from manager.data.transfers.stored_data import read_disk
 from manager.data.transfers.transfer import ask_node, backup_of, download_backup, list_request
@@ -31,6 +32,9 @@ class Replacer(StepWork):
         return [step for step in steps if not any(awaits_disk_check(view, volume) for volume in step)]
 
     async def _run_step(self, volumes: Sequence[Volume]) -> Sequence[VolumeMove]:
+        cluster = await self._controller.read(lambda view: view.settings)
+        for refusal in (await attach_directories(self._broker, cluster, volumes)).values():
+            raise refusal
         if is_committed(volumes[0]):
             return await self._swap(volumes)
         if any(map(_lacks_backup, volumes)):

@@ -111,7 +111,9 @@ def list_writers(view: View, replacement: Replacement, volumes: Sequence[Volume]
     """Return the ids of the services whose data the replacement replaces, as far as it may stop and start them."""
     writers = (service for volume in volumes for service in volume_copies.list_writers(view, volume))
     own = (service for service in writers if replacement.stack and stack_of(service) == replacement.stack)
-    services = filter(None, (view.get(Service, replacement.service_id), *own))
+    # The scheduler keeps tasks away from a volume, but not from a node's directory.
+    binding = (s for volume in volumes if volume.node_path for s in volume_copies.list_writers(view, volume))
+    services = filter(None, (view.get(Service, replacement.service_id), *own, *binding))
     return sorted({service.id for service in services if can_pause(service.spec) and not is_job(service)})
 
 

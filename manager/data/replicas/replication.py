@@ -156,7 +156,9 @@ def backups_due(view: View, now: float) -> tuple[Sequence[Sequence[Volume]], flo
     found: list[Sequence[Volume]] = []
     soonest = math.inf
     for group in groups_to_back_up(view):
-        when = min(_backup_time(view, volume, now) for volume in group)
+        # Retries for a directory that fails alone would displace the other members' backups.
+        causes = [v for v in group if not (v.node_path and backup_failure(v.backups) and not _is_asked(v))]
+        when = min(_backup_time(view, volume, now) for volume in causes or group)
         if when <= now:
             found.append(group)
         else:
@@ -170,9 +172,13 @@ def groups_to_back_up(view: View) -> Iterable[Sequence[Volume]]:
     return (group for group in wanted if view.is_ready(group[0].node_id) and not _is_busy(view, group))
 
 
+def _is_asked(volume: Volume) -> bool:
+    return volume.backups.asked > volume.backups.tried
+
+
 def _backup_time(view: View, volume: Volume, now: float) -> float:
     backup, done = backup_settings(volume, view.settings), volume.backups
-    if done.asked > done.tried:
+    if _is_asked(volume):
         return now
     if backup is not None and log_retention(volume, view.settings):
         if volume.log.history not in ("", done.tried_history):

@@ -167,6 +167,8 @@ def move_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
     destination = volume.move.to if volume.move else volume.node_id
     if to.id == volume.node_id == destination:
         return volume
+    if volume.node_path:
+        raise Invalid(f"{volume.node_path} is a node's directory, which cannot move")
     group = move_group(tx.view, volume)
     admit_operation(tx, group, Move)
     if to.id == volume.node_id:

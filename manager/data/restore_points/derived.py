@@ -6,7 +6,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from manager.core.state import View
-from manager.data.restore_points.recording import describe_volume, has_database, list_binds
+from manager.data.restore_points.recording import describe_volume, has_database, list_unrecorded_binds
 from manager.data.restore_points.retention import list_backups
 from pyswarm.api.node_commands import Backup
 from pyswarm.errors import NotFound
@@ -46,7 +46,7 @@ def derive_restore_points(
                 at=at,
                 revision=_find_revision(view, stack, at),
                 volumes=tuple(sorted(entries, key=lambda entry: entry.name)),
-                omitted=(*omitted, *list_binds(view, stack)),
+                omitted=(*omitted, *list_unrecorded_binds(view, stack)),
             )
         )
     return points

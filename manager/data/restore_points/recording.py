@@ -18,6 +18,7 @@ from pyswarm.objects import (
     Volume,
     VolumeBackups,
 )
+from pyswarm.objects.anonymous_volumes import is_within
 from pyswarm.rules.data.contents import holds_database, server_contents
 from pyswarm.rules.data.mounts import is_system_path, written_sources
 from pyswarm.rules.volumes.backup_rules import backup_settings
@@ -51,7 +52,7 @@ def record_restore_point(
         cause=cause,
         definition=definition.id if definition else "",
         volumes=tuple(sorted(volumes, key=lambda volume: volume.name)),
-        omitted=(*omitted, *list_binds(view, stack)),
+        omitted=(*omitted, *list_unrecorded_binds(view, stack)),
         is_pending=is_pending,
         removed_at=definition.removed_at if definition else 0.0,
     )
@@ -104,11 +105,18 @@ def has_database(volume: Volume) -> bool:
 
 
 def list_binds(view: View, stack: str) -> list[Omission]:
-    """Return the nodes' own directories that the stack writes to. They are not the cluster's, so no restore point has
-    them."""
+    """Return the nodes' own directories that the stack writes to."""
     services = (service for service in view.stack(stack).members(Service) if not service.pending_delete)
     paths = {path for service in services for path in written_sources(service.spec, "bind")}
     return [Omission(name=path, cause="bind") for path in sorted(paths) if not is_system_path(path)]
+
+
+def list_unrecorded_binds(view: View, stack: str) -> list[Omission]:
+    """Return those of `list_binds` that no restore point has: they have opted out, or are on shared storage."""
+    recorded = [v.node_path for v in view.directories() if stack_of(v) == stack and not v.is_unused]
+    return [
+        bind for bind in list_binds(view, stack) if not any(is_within(bind.name, top) for top in recorded)
+    ]
 
 
 def leave_restore_points(tx: Transaction, stack: str) -> None:

@@ -8,6 +8,7 @@ from dataclasses import replace
 
 from manager.core.state import View
 from manager.mounts import replica_volumes, shared_volumes
+from manager.mounts.bound_directories import list_writing
 from manager.mounts.volume_affinity import writers
 from pyswarm.api.node_commands import CloneVolume
 from pyswarm.docker.labels import KEPT_OF
@@ -18,6 +19,7 @@ from pyswarm.objects.volume_operations import Copy, Restore
 from pyswarm.objects.volumes import writes_to
 from pyswarm.rules.backups.reference import BackupReference
 from pyswarm.rules.tasks.states import holds_resources
+from pyswarm.rules.volumes.directories import is_writing
 from pyswarm.rules.volumes.volume_titles import mention_name
 from pyswarm.specs import Mount
 from pyswarm.status.phrases import Phrase, join, phrase
@@ -36,6 +38,8 @@ def mention_writers(view: View, volume: Volume) -> Phrase:
 def list_writers(view: View, volume: Volume) -> list[Service]:
     base = volume.spec.labels.get(SLOT_OF_LABEL)
     services = [s for s in writers(view, base or volume.spec.name) if s.spec.volumes_per_slot == bool(base)]
+    if volume.node_path:
+        services = list_writing(view, volume)
     if owner := replica_volumes.owner(view, volume):
         services += [owner[0], *shared_volumes.sharers(view, volume, readers=False)]
     return [s for s in services if not (s.pending_delete or s.retiring)]
@@ -46,12 +50,14 @@ def writing_tasks(view: View, volume: Volume) -> list[Task]:
     return [
         task
         for task in filter(holds_resources, view.tasks_of_node(volume.node_id))
-        if writes_to(task, volume.spec.name)
+        if (is_writing(task, volume.node_path) if volume.node_path else writes_to(task, volume.spec.name))
     ]
 
 
 def source_obstacle(view: View, source: Volume) -> str:
     """Return why the volume cannot be copied to any other, or ""."""
+    if source.node_path:
+        return phrase("{} is a node's directory: restore one of its backups instead", mention_name(source))
     if not source.node_id or source.spec.driver.options:
         return phrase("the data of {} is not stored on a single node", mention_name(source))
     if services := mention_writers(view, source):

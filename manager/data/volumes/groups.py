@@ -1,20 +1,25 @@
 """Records and looks up consistency groups: the volumes that move, fail over, and are copied and restored as one.
 
 Each volume stores its memberships, which only `GroupRecorder` writes. Volumes on one node are in the same group if
-their memberships connect them. See ADR 0103."""
+their memberships connect them. See ADR 0103. A node's directory is backed up and restored with its group, but
+takes no part in anything else."""
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 
 from manager.core.state import Changed, Key, Plan, View, named_volumes
+from manager.data.volumes.directories import list_services
 from manager.mounts import replica_volumes, shared_volumes
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import SLOT_OF_LABEL, GroupMembership, Service, Task, Volume
 from pyswarm.rules.tasks.states import lost
 from pyswarm.rules.volumes.volume_groups import connected, forms_groups, grouping_mounts
+from pyswarm.rules.volumes.volume_writers import mounts_volume
 
 
-def consistency_group(view: View, volume: Volume, *, readers: bool = True) -> Sequence[Volume]:
+def consistency_group(
+    view: View, volume: Volume, *, readers: bool = True, directories: bool = False
+) -> Sequence[Volume]:
     """Return the volume's recorded group, sorted by name. Without `readers`, a read-only mount connects nothing.
 
     A request must use `staged_group` instead."""
@@ -24,6 +29,8 @@ def consistency_group(view: View, volume: Volume, *, readers: bool = True) -> Se
         for membership in set(member.memberships) - visited:
             visited.add(membership)
             for other in view.volumes_with_membership(membership.service, membership.replica):
+                if other.node_path and not directories:
+                    continue
                 if readers or (membership.writes and _is_written_by(other, membership.service)):
                     yield other
 
@@ -37,14 +44,17 @@ def _is_written_by(volume: Volume, service: str) -> bool:
 def groups(view: View, wanted: Callable[[Volume], bool]) -> Iterable[Sequence[Volume]]:
     """Yield each recorded group, reduced to the volumes that pass `wanted`. Groups without one are skipped."""
     seen: set[str] = set()
+    directories = any(map(wanted, view.directories()))
     for volume in view.volumes():
         if volume.id not in seen and wanted(volume):
-            members = [member for member in consistency_group(view, volume) if wanted(member)]
+            members = list(filter(wanted, consistency_group(view, volume, directories=directories)))
             seen.update(member.id for member in members)
             yield members
 
 
-def staged_group(view: View, volume: Volume, *, readers: bool = True) -> Sequence[Volume]:
+def staged_group(
+    view: View, volume: Volume, *, readers: bool = True, directories: bool = False
+) -> Sequence[Volume]:
     """Return the volume's group as this round will record it.
 
     Requests are staged before the reconcilers run. So the records that they see lack the round's deploys, and may
@@ -59,7 +69,9 @@ def staged_group(view: View, volume: Volume, *, readers: bool = True) -> Sequenc
 
     candidates = {other.id: other for other in connected(volume, sharing_a_service)}
     recorded = {id: with_memberships(view, other) for id, other in candidates.items()}
-    group = consistency_group(view.with_only(recorded.values()), recorded[volume.id], readers=readers)
+    group = consistency_group(
+        view.with_only(recorded.values()), recorded[volume.id], readers=readers, directories=directories
+    )
     return [candidates[member.id] for member in group]
 
 
@@ -67,7 +79,7 @@ def restore_group(view: View, volume: Volume) -> Sequence[Volume]:
     """Return the volumes that a request takes back in time with this one: those that services write together.
 
     If their node is lost, the volumes that services only read with them have to come from a backup too."""
-    return staged_group(view, volume, readers=has_lost_home(view, volume))
+    return staged_group(view, volume, readers=has_lost_home(view, volume), directories=True)
 
 
 def has_lost_home(view: View, volume: Volume) -> bool:
@@ -114,6 +126,7 @@ def _find_volumes_of(view: View, service_name: str) -> Iterator[Volume]:
         return
     yield from view.inherited_volumes(service_name)
     yield from _find_shareable_volumes(view, service)
+    yield from (volume for volume in view.directories() if mounts_volume(service.spec, volume))
     names = list(named_volumes(service.spec.task))
     if service.spec.volumes_per_slot:
         yield from (volume for volume in view.volumes() if volume.spec.labels.get(SLOT_OF_LABEL) in names)
@@ -143,6 +156,9 @@ def _is_removed(view: View, service_name: str) -> bool:
 
 
 def _list_named_memberships(view: View, volume: Volume) -> Iterator[GroupMembership]:
+    for service in list_services(view, stack_of(volume)) if volume.node_path and not volume.is_unused else ():
+        if forms_groups(service.spec) and mounts_volume(service.spec, volume):
+            yield _new_membership(service, "", writes=True)
     source = volume.spec.labels.get(SLOT_OF_LABEL, volume.spec.name)
     slot = volume.spec.name.removeprefix(source).removeprefix(".")
     for service in view.services_with_volume(source):

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from manager.core.state import View
 from manager.mounts import replica_volumes, shared_volumes
+from manager.mounts.bound_directories import list_binding
 from manager.mounts.volume_affinity import is_standalone_reader, local_volumes
 from manager.scheduler.filters import node_reason, reason_against, request_of
 from manager.scheduler.usage import Usage, volumes_of
@@ -26,6 +27,7 @@ from pyswarm.objects.volume_operations import Restore
 from pyswarm.plumbing.grouping import group_by
 from pyswarm.rules.tasks.constraints import meets_placement
 from pyswarm.rules.tasks.states import age_order, awaited_disk, holds_resources, live, lost
+from pyswarm.rules.volumes.directories import is_writing
 from pyswarm.rules.volumes.volume_groups import connected
 from pyswarm.status import reasons
 from pyswarm.status.codes import Code
@@ -40,7 +42,8 @@ def move_group(view: View, volume: Volume) -> Sequence[Volume]:
 
     def mounted_with(member: Volume) -> Iterable[Volume]:
         for membership in member.memberships:
-            yield from view.volumes_with_membership(membership.service, membership.replica)
+            others = view.volumes_with_membership(membership.service, membership.replica)
+            yield from (other for other in others if not other.node_path)
         for task in (*users(view, member.spec.name, volume.node_id), *future_tasks(view, member)):
             yield from local_volumes(view, task)
 
@@ -56,12 +59,12 @@ def future_tasks(view: View, volume: Volume) -> Iterable[Task]:
             yield blank_task(view, sharer, slot=1, node_id=volume.node_id)
     base = volume.spec.labels.get(SLOT_OF_LABEL)
     slot = volume.spec.name.rpartition(".")[2] if base else "1"
-    for service in view.services_with_volume(base or volume.spec.name):
+    for service in list_binding(view, volume) or view.services_with_volume(base or volume.spec.name):
         spec = service.spec
         movable = spec.mode.kind.startswith("replicated") and not (
             service.pending_delete or workload_of(spec) is RUN
         )
-        if movable and spec.volumes_per_slot == bool(base) and slot.isdecimal():
+        if movable and (volume.node_path or spec.volumes_per_slot == bool(base)) and slot.isdecimal():
             yield blank_task(view, service, slot=int(slot), node_id=volume.node_id)
 
 
@@ -75,6 +78,8 @@ def users(view: View, name: str, node_id: str) -> Sequence[Task]:
     """Return the tasks on a node that use, or may still use, a volume.
 
     Tasks of global services and standalone readers are left out: they neither follow the volume nor hold it up."""
+    if (volume := view.by_name(Volume, name)) and volume.node_path:
+        return [task for task in view.tasks_of_node(node_id) if is_writing(task, volume.node_path)]
     return [
         task
         for task in view.tasks_of_node(node_id)
@@ -89,6 +94,8 @@ def is_in_use(view: View, volume: Volume) -> bool:
     """Return whether a task on the volume's home node may still write to it.
 
     Data that comes from a backup, or from a replacement on another node, does not wait for a home node that is down."""
+    if volume.node_path and volume.move:  # the services may run on the directory's new node already
+        return bool(users(view, volume.spec.name, volume.move.to))
     leaves_home = volume.move is not None and volume.move.to != volume.node_id
     is_home_needless = isinstance(volume.operation, Restore) or (volume.gets_new_data and leaves_home)
     if is_home_needless and not view.is_ready(volume.node_id):

@@ -18,6 +18,7 @@ from manager.core.sealed import inputs_of
 from manager.core.staged import Staged
 from manager.core.state import View
 from manager.core.writes import acceptances, dry_run, when_free, with_all_warnings
+from manager.data.backups.announcements import announce_directories, find_added_directories
 from manager.data.backups.scheduler import notes_on_existing_backups
 from manager.data.restore_points.checkpoints import Checkpoints
 from manager.notifications import protection
@@ -111,6 +112,9 @@ class DeployService:
                 protection.report(tx, request.stack, title, response.kept_protection)
             return response
 
+        directories = await self.controller.read(
+            lambda view: find_added_directories(view, request.stack, request.services)
+        )
         response = await when_free(
             self.controller, self.clock, partial(dry_run if request.dry_run else _with_bundles, deploy)
         )
@@ -126,7 +130,7 @@ class DeployService:
         )
         response = replace(
             response,
-            warnings=(*response.warnings, *existing),
+            warnings=(*response.warnings, *existing, *await announce_directories(self.broker, directories)),
             revision=self.controller.state.revision,
         )
         return with_all_warnings(response)

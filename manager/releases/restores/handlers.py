@@ -5,6 +5,7 @@ from contextlib import aclosing, suppress
 from dataclasses import dataclass, replace
 from functools import partial
 
+from manager.auth import directories
 from manager.auth.permissions import Permissions
 from manager.auth.rbac import Access
 from manager.core.broker import LogBroker
@@ -100,6 +101,8 @@ class RestoreService:
         scratch, volume = find_scratch(view, access, request.scratch), view.by_name(Volume, request.volume)
         if volume is None or stack_of(volume) != request.code.stack:
             raise NoSuchObject("volume", request.volume)
+        if not access.everything:
+            directories.refuse(access.name, [request.volume, request.scratch])
         if volume.replacement and request.volume in volume.replacement.created:
             # Only its definition still has a removed volume's own destination, and the secret for that.
             restores.restore(tx, self.factory, request.code, access)

@@ -31,6 +31,7 @@ from pyswarm.rules.databases.dumps.framing import DumpHeader
 from pyswarm.rules.databases.dumps.loading import check_fit
 from pyswarm.rules.databases.dumps.tools import dumpable
 from pyswarm.rules.tasks.states import is_job
+from pyswarm.rules.volumes.kept_data import list_ordinary
 from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.rules.volumes.volume_titles import bound_path
 from pyswarm.rules.volumes.volume_writers import mounts_volume
@@ -74,7 +75,11 @@ def plan_refresh(view: View, stack: str, source: str, past: RestorePlan | None) 
 def _list_used(view: View, stack: str) -> dict[str, Volume]:
     """Return the stack's own volumes that its services mount, by their names within the stack."""
     specs = [service.spec for service in services_of(view, stack)]
-    used = (v for v in view.stack(stack).members(Volume) if any(mounts_volume(spec, v) for spec in specs))
+    used = (
+        v
+        for v in list_ordinary(view.stack(stack).members(Volume))
+        if any(mounts_volume(spec, v) for spec in specs)
+    )
     return {bound_path(v) or member_key(stack, display_name(v)): v for v in sorted(used, key=display_name)}
 
 

@@ -23,6 +23,32 @@ class ProbePaths(NodeRequest[Mapping[str, PathStatus]]):
     paths: tuple[str, ...] = ()
 
 
+class PathSize(TypedDict):
+    size: int
+    is_whole: bool
+    """False if the time ran out before all files were counted."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class MeasurePath(NodeRequest[PathSize | None]):
+    """Count the bytes at a path for a few seconds. Returns None unless it is on one of the node's own disks."""
+
+    verb = "path.measure"
+    path: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AttachPath(NodeRequest[Nothing]):
+    """Let the volume `name` stand for a path in the commands that follow. Raises Invalid if that would be unsafe."""
+
+    verb = "path.attach"
+    name: str
+    path: str
+    destination: str = ""
+    """The cluster's backup destination, which the path must not contain."""
+    must_exist: bool = False
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DigestPath(NodeRequest[str]):
     """Return a digest of the names, owners, modes, sizes and times of the files at a path."""

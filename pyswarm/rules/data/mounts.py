@@ -26,7 +26,8 @@ _PATHS = {
     **dict.fromkeys(
         ("/dev", "/proc", "/sys", "/run", "/var/run", "/var/log", "/var/lib/docker"), _Path.MACHINE
     ),
-    **dict.fromkeys(("/lib/modules", "/etc/localtime", "/etc/timezone", "/etc/machine-id"), _Path.MACHINE),
+    **dict.fromkeys(("/boot", "/bin", "/sbin", "/usr/bin", "/usr/sbin", "/usr/lib"), _Path.MACHINE),
+    **dict.fromkeys(("/lib", "/lib64", "/etc/localtime", "/etc/timezone", "/etc/machine-id"), _Path.MACHINE),
     **dict.fromkeys(("/etc", "/tmp"), _Path.SETTINGS),
 }
 """What a node has at and below these paths. The first match counts, and all other paths are data."""
@@ -38,7 +39,7 @@ _SCRATCH_NAMES = frozenset({"cache", ".cache", "log", "logs", "tmp", "node_modul
 
 def _classify(source: str) -> _Path:
     path = clean_path(source)
-    if path == "/":  # a task that gets the whole machine inspects it
+    if path in ("/", "/etc", "/usr", "/var", "/var/lib"):  # a task that gets so much inspects the machine
         return _Path.MACHINE
     return next((kind for top, kind in _PATHS.items() if f"{path}/".startswith(f"{top}/")), _Path.DATA)
 

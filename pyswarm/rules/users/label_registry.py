@@ -56,6 +56,11 @@ LABELS: Mapping[str, Label] = {
             "com.docker.compose.project": "Names its Compose project",
         },
     ),
+    "pyswarm.backup": Label(
+        ("service", "container", "volume"),
+        Setter.OPERATOR,
+        "With `false`, keeps a volume, or the directories that it binds, out of the cluster's backups",
+    ),
     "pyswarm.lent-to": Label(
         ("network", "volume", "secret", "config"), Setter.OPERATOR, "Lets the listed stacks see and use it"
     ),
@@ -77,6 +82,7 @@ LABELS: Mapping[str, Label] = {
             "pyswarm.successor": "Names the Compose service that took over its volume",
             "pyswarm.owners": "Lists the mounts that follow the owners of the project's files",
             "pyswarm.bind.nodes": "Lists the nodes that have each mounted path",
+            "pyswarm.bind.no-backup": "Lists the mounts of nodes' directories that have `backup: false`",
             "pyswarm.bind.pinned": "Keeps it on its node, even for read-only paths",
             "pyswarm.bind.shared": "Holds `shared_binds: true`",
         },
@@ -144,7 +150,6 @@ LABELS: Mapping[str, Label] = {
         Setter.OPERATOR,
         {
             "com.docker.volume.anonymous": "Marks it as anonymous",
-            "pyswarm.backup": "With `false`, keeps it out of the cluster's backups",
             "pyswarm.kept-cause": "Says why that earlier data is kept",
             "pyswarm.kept-source": "Names the bind or the anonymous volume whose earlier files it holds",
             "pyswarm.kept-path": "Names the directory of those files in the bind",

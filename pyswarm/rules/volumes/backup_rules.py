@@ -6,7 +6,7 @@ from dataclasses import replace
 from functools import lru_cache
 from typing import Literal
 
-from pyswarm.api.node_commands import Backup
+from pyswarm.api.node_commands import AttachPath, Backup
 from pyswarm.docker.labels import BACKUP_LABEL, KEPT_OF
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.identity.stack_names import stack_of
@@ -20,12 +20,13 @@ from pyswarm.rules.volumes.changed_files import holds_changed_file
 from pyswarm.rules.volumes.generations import generation_of
 from pyswarm.specs import BACKUP_KEYS, BackupSpec, ClusterSpec, DataBackupSpec, ServiceSpec
 
-Exclusion = Literal["opted-out", "per-node", "external", "kept"]
+Exclusion = Literal["opted-out", "per-node", "external", "kept", "unused"]
 """Why the cluster's backups leave a volume out. An `external` volume has the driver option `type` or `device`."""
 EXCLUSION_CAUSES: Mapping[Exclusion, str] = {
     "per-node": "each node has its own data",
     "external": "its driver options name a type or device",
     "kept": "it holds the replaced data of another volume",
+    "unused": "no service writes to it any more, or it has opted out",
 }
 KEEP_ALL: Mapping[str, str] = {"last": "all"}
 """The `keep` of a request that turns pruning off. It is stored as an empty `keep`."""
@@ -56,6 +57,8 @@ def exclusion(volume: Volume) -> Exclusion | None:
     spec = volume.spec
     if spec.labels.get(BACKUP_LABEL) == "false":
         return "opted-out"
+    if volume.is_unused:
+        return "unused"
     if spec.driver.options.get("type") or spec.driver.options.get("device"):
         return "external"
     if (spec.per_node and not holds_changed_file(volume)) or (volume.scattered and not volume.node_id):
@@ -86,6 +89,16 @@ def data_settings(cluster: ClusterSpec) -> BackupSpec | None:
     )
 
 
+def attach_request(volume: Volume, cluster: ClusterSpec) -> AttachPath:
+    """Return the command that precedes any work on the node's directory that the volume stands for."""
+    return AttachPath(
+        name=volume.spec.name,
+        path=volume.node_path,
+        destination=cluster.backup.to.removeprefix("local:") if cluster.backup else "",
+        must_exist=not volume.gets_new_data,
+    )
+
+
 def log_retention(volume: Volume, cluster: ClusterSpec) -> float:
     """Return the seconds for which the log of the volume's PostgreSQL is kept, or 0 if none is saved."""
     settings = backup_settings(volume, cluster)
@@ -113,7 +126,7 @@ def find_logged_stack(volume: Volume) -> str:
 
 def holds_postgresql(volume: Volume) -> bool:
     engines = (content.database.engine for content in volume.contents if content.database)
-    return POSTGRESQL.name in engines and not volume.is_scratch
+    return POSTGRESQL.name in engines and not (volume.is_scratch or volume.node_path)
 
 
 def log_location(volume_name: str, backup: BackupSpec, cluster: ClusterSpec) -> str:

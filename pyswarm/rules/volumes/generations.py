@@ -52,7 +52,7 @@ def has_data(volume: Volume) -> bool:
 
 def may_serve(volume: Volume, stored: StoredData | None) -> bool:
     """Return whether the home node may mount, send and back up its data, or create the volume if it has none."""
-    if not has_data(volume):
+    if not has_data(volume) or volume.node_path:
         return True
     if stored is None:
         return False

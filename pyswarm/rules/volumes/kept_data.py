@@ -45,6 +45,11 @@ def without_kept(volumes: Iterable[Volume]) -> list[Volume]:
     return [volume for volume in volumes if not is_kept(volume)]
 
 
+def list_ordinary(volumes: Iterable[Volume]) -> list[Volume]:
+    """Return what users see as volumes: neither restore points nor the records of the nodes' directories."""
+    return [volume for volume in without_kept(volumes) if not volume.node_path]
+
+
 def is_unfinished(kept: Volume) -> bool:
     """Return whether the volume only reserves a name for a checkpoint that has not been completed."""
     return kept.is_checkpoint and not kept.kept_at

@@ -21,14 +21,16 @@ _LABELS = OWNER_SERVICE_LABEL, OWNER_REPLICA_LABEL, PATH_LABEL, RENEWED_LABEL
 
 def display_name(volume: Volume) -> str:
     """Return the name that users see and may type. For an inherited volume that is `shop_db:/data`, or
-    `shop_db.2:/data` beyond the first replica."""
+    `shop_db.2:/data` beyond the first replica. For a node's directory it is the path."""
     if (owner := volume.owner) is None:
-        return volume.spec.name
+        return volume.node_path or volume.spec.name
     return f"{owner.service}{'' if owner.replica == '1' else f'.{owner.replica}'}:{owner.path}"
 
 
 def answers_to(volume: Volume, ref: str) -> bool:
-    """Return whether `ref` is `SERVICE[.REPLICA]:PATH` and names the volume's owner."""
+    """Return whether `ref` is `SERVICE[.REPLICA]:PATH` and names the volume's owner, or is its node's directory."""
+    if volume.node_path:
+        return ref.startswith("/") and clean_path(ref) == volume.node_path
     owner, (replica, _, path) = volume.owner, ref.partition(":")
     if owner is None or clean_path(path) != owner.path:
         return False

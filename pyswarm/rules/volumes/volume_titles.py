@@ -11,11 +11,11 @@ from pyswarm.status.phrases import Phrase, join, phrase
 
 
 def bound_path(volume: Volume) -> str | None:
-    """Return the relative bind that the volume stands for, such as `./data`."""
+    """Return the bind that the volume stands for, such as `./data` or `/srv/data`."""
     labels = volume.spec.labels
     if SLOT_OF_LABEL in labels or KEPT_OF in labels:
         return None  # only its name tells it from the other volumes with that path
-    return labels.get(PATH_LABEL)
+    return volume.node_path or labels.get(PATH_LABEL)
 
 
 def describe_volume(volume: Volume) -> str:

@@ -5,6 +5,7 @@ from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import SLOT_OF_LABEL, Reason, Service, Task, Volume
 from pyswarm.rules.data.contents import place_of, server_contents
 from pyswarm.rules.data.engines import SERVER_PROGRAMS
@@ -13,6 +14,7 @@ from pyswarm.rules.data.versions import list_data_directories
 from pyswarm.rules.secrets.values import HIDDEN
 from pyswarm.rules.services.steps import find_steps
 from pyswarm.rules.tasks.states import running, wanted
+from pyswarm.rules.volumes.directories import writes_within
 from pyswarm.rules.volumes.volume_groups import needs_several_nodes
 from pyswarm.specs import Mount, ServiceSpec, with_replicas
 from pyswarm.status.codes import Code
@@ -89,6 +91,10 @@ def _list_own_words(spec: ServiceSpec) -> tuple[str, ...]:
 
 
 def mounts_volume(spec: ServiceSpec, volume: Volume) -> bool:
+    if volume.node_path:
+        return stack_of(spec) == stack_of(volume) and writes_within(
+            spec.task.container.mounts, volume.node_path
+        )
     name = volume.spec.labels.get(SLOT_OF_LABEL, volume.spec.name)
     is_inherited = volume.owner is not None and volume.owner.service == spec.name
     return is_inherited or any(mount.source == name for mount in spec.task.container.mounts)

@@ -1,0 +1,121 @@
+"""Reads and replaces the node's directories that volumes stand for. See `pyswarm.rules.volumes.directories`.
+
+Nothing is mounted for them, so that removing such a volume, or the agent's state, can never reach the directory. A
+bound file is saved through a copy in the volume's own data directory. All calls block."""
+
+import os
+import shutil
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from node_agent.storage import confined, mounts
+from node_agent.storage.tree_copy import copy_into, copy_tree
+from node_agent.volumes.store import empty_directory, remove_tree, tree_size
+from pyswarm.errors import Invalid, NoSpace
+from pyswarm.host import durable, full_disk, presence
+from pyswarm.objects.anonymous_volumes import is_within
+from pyswarm.rules.data.mounts import is_machine_path
+
+_FILE_MARK = ".pyswarm-single-file"
+"""Beside a bound file's copy. It tells a restore to create a file, and not a directory with that file."""
+
+
+def resolve(path: str, *, written: Iterable[str], own: Iterable[Path]) -> Path:
+    """Return the path without symbolic links. Raises Invalid unless all its files can be saved and replaced.
+
+    `written` are the paths that containers write to, and `own` are the directories of pyswarm's state and backups."""
+    real = Path(path).resolve()
+    links = [part for part in (Path(path), *Path(path).parents) if part.is_symlink()]
+    if any(is_within(str(link.parent), top) for top in written for link in links):
+        raise Invalid(
+            f"{path} leads through a symbolic link that a container can change: bind its target instead"
+        )
+    if is_machine_path(str(real)):
+        raise Invalid(f"{path} leads to {real}, which belongs to the system")
+    for directory in map(Path.resolve, own):
+        if directory.is_relative_to(real) or real.is_relative_to(directory):
+            raise Invalid(f"{path} overlaps with pyswarm's own files in {directory}: keep the two apart")
+    if inner := [point for point in mounts.mounts_below(real) if point != str(real)]:
+        raise Invalid(
+            f"{path} has another file system at {inner[-1]}: bind directories that have none inside"
+        )
+    return real
+
+
+def copy_file(path: Path, data: Path) -> None:
+    """Make the directory `data` hold a copy of a bound file. A socket or a device has nothing to save."""
+    empty_directory(data)
+    with _pinned(path) as file:
+        if file.is_file():
+            copy_into(file, data, path.name)
+            (data / _FILE_MARK).touch()
+
+
+def replace_content(path: Path, new: Path, old: Path) -> None:
+    """Give a directory or file the content of `new`, after copying its own to `old`. It may be a mount point.
+
+    After a crash, a second call finishes the work. After an error, the path has its old content again."""
+    is_file = path.is_file() or (not path.exists() and presence.exists(new / _FILE_MARK))
+    if not path.exists():
+        confined.make_directories(Path("/"), str(path.parent if is_file else path))
+        if is_file:
+            path.touch()
+    if not presence.exists(old):
+        _keep(path, old)
+    try:
+        _fill(path, new)
+    except Invalid:
+        _fill(path, old)
+        remove_tree(old)
+        raise
+
+
+def _keep(path: Path, old: Path) -> None:
+    unfinished, usage = old.with_suffix(".partial"), shutil.disk_usage(old.parent)
+    remove_tree(unfinished)
+    size = path.stat().st_size if path.is_file() else tree_size(path)
+    if size > usage.free - full_disk.reserved_for_services(usage.total):
+        raise NoSpace(f"No space left to keep the present files of {path} in {old.parent}")
+    unfinished.mkdir()
+    if path.is_file():
+        copy_file(path, unfinished)
+    else:
+        with _pinned(path) as directory:
+            copy_tree(directory, unfinished, overlay_attributes=True)
+    mounts.sync_filesystem(unfinished)
+    durable.rename(unfinished, old)
+
+
+def _fill(path: Path, source: Path) -> None:
+    with _pinned(path) as target:
+        if target.is_dir():
+            for name in os.listdir(target):  # noqa: PTH208 - only the names of a pinned directory are safe
+                confined.remove(target / name)
+            copy_tree(source, target, overlay_attributes=True)
+        else:
+            _overwrite(target, source, path.name)
+    mounts.sync_filesystem(path if path.is_dir() else path.parent)
+
+
+def _overwrite(target: Path, source: Path, name: str) -> None:
+    """Write into the same file, because other containers may have it mounted."""
+    with (
+        confined.path_in_root(source, name, symlinks=False) as saved,
+        confined.open_regular(saved) as content,
+    ):
+        with confined.overwrite_regular(target) as file:
+            shutil.copyfileobj(content, file)
+        status = saved.stat()
+    confined.set_owner_and_mode(target, status.st_uid, status.st_gid, status.st_mode)
+    os.utime(target, ns=(status.st_atime_ns, status.st_mtime_ns))
+
+
+@contextmanager
+def _pinned(path: Path) -> Iterator[Path]:
+    """Pin a resolved path, unless a part of it has become a link. Turns the block's OSError into Invalid."""
+    try:
+        with confined.path_in_root("/", str(path), symlinks=False) as pinned:
+            yield pinned
+    except OSError as error:
+        raise Invalid(f"cannot copy the files of {path}: {error.strerror} ({error.filename})") from None

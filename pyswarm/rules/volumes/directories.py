@@ -1,0 +1,83 @@
+"""Says which of the nodes' directories hold a service's data. Does no I/O.
+
+The managers keep a volume record with a `node_path` for each, so that it has backups and restore points like a volume.
+No task mounts that volume, and it never moves. A bound file counts as a directory here."""
+
+import json
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+
+from pyswarm.api.node_commands import PathSize
+from pyswarm.docker.human import decimal_size
+from pyswarm.docker.labels import BACKUP_LABEL
+from pyswarm.objects import Task, TaskState
+from pyswarm.objects.anonymous_volumes import clean_path, is_within
+from pyswarm.rules.data.mounts import is_machine_path
+from pyswarm.rules.tasks.node_paths import bound_device
+from pyswarm.specs import Mount, ServiceSpec
+
+NAME_PREFIX = "pyswarm-path-"
+"""Begins the names of these records, and so of their restore points and scratch volumes."""
+NO_BACKUP_LABEL = "pyswarm.bind.no-backup"
+"""On a service: a JSON list with the targets of the mounts that have `backup: false`."""
+OPT_OUT = (
+    f"set `x-pyswarm: {{backup: false}}` on its mount, or give its service the label {BACKUP_LABEL}=false"
+)
+MEASURE_TIMEOUT = 4.0
+"""Seconds for which a notice waits for `MeasurePath`."""
+
+
+def is_directory_data(name: str) -> bool:
+    """Return whether the volume of this name has files of a node's directory, which are for administrators."""
+    return name.startswith(NAME_PREFIX)
+
+
+def written_path(mount: Mount) -> str | None:
+    """Return the node's path that a task writes through a bind or an `o: bind` volume, unless it is the machine's."""
+    source = mount.source if mount.type == "bind" else bound_device(mount.volume_driver)
+    return None if mount.read_only or not source or is_machine_path(source) else clean_path(source)
+
+
+def written_paths(mounts: Iterable[Mount]) -> set[str]:
+    return set(filter(None, map(written_path, mounts)))
+
+
+def opted_out_paths(spec: ServiceSpec) -> set[str]:
+    """Return the written paths that a service keeps out of the backups."""
+    container = spec.task.container
+    if "false" in (spec.labels.get(BACKUP_LABEL), container.labels.get(BACKUP_LABEL)):
+        return written_paths(container.mounts)
+    with suppress(KeyError, ValueError, TypeError):
+        targets = json.loads(spec.labels[NO_BACKUP_LABEL])
+        return written_paths(mount for mount in container.mounts if clean_path(mount.target) in targets)
+    return set()
+
+
+def list_wanted_paths(specs: Sequence[ServiceSpec]) -> set[str]:
+    """Return the paths that these services write to, and that none of them keeps out of the backups."""
+    paths = written_paths(mount for spec in specs for mount in spec.task.container.mounts)
+    return paths.difference(*map(opted_out_paths, specs))
+
+
+def writes_within(mounts: Iterable[Mount], directory: str) -> bool:
+    """Return whether one of the mounts binds the directory or a part of it."""
+    return any(is_within(path, directory) for path in written_paths(mounts))
+
+
+def may_write(mounts: Iterable[Mount], directory: str) -> bool:
+    """Like `writes_within`, but a bind of a directory above it counts too."""
+    return any(is_within(path, directory) or is_within(directory, path) for path in written_paths(mounts))
+
+
+def is_writing(task: Task, directory: str) -> bool:
+    """Return whether the task has a container that can change the directory on its node."""
+    has_container = TaskState.READY < task.status.state <= TaskState.RUNNING
+    return has_container and may_write(task.spec.container.mounts, directory)
+
+
+def announce(path: str, host: str, size: PathSize | None) -> str:
+    """Return the notice that precedes a directory's first backup."""
+    amount = decimal_size(size["size"]) if size else "size unknown"
+    if size and not size["is_whole"]:
+        amount = f"at least {amount}"
+    return f"backups now include {path} on node {host} ({amount}). To leave it out, {OPT_OUT}"
