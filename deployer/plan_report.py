@@ -22,8 +22,8 @@ async def plan_report(
         if deployment.options.release.trigger != "git":
             notes[-1] += "; `pyswarm stack plan --build` includes changes to the sources"
     notes += [f"warning: {warning}" for warning in planned.warnings]
-    if planned.checkpoint and (text := describe_plan(planned.checkpoint)) not in planned.warnings:
-        notes.append(f"note: {text}")
+    if planned.checkpoint and planned.checkpoint.volumes:
+        notes.append(f"note: {describe_plan(planned.checkpoint)}")
     if planned.refusing_risks:
         notes.append(f"note: without a terminal, a deploy needs `{accept_flags(planned.refusing_risks)}`")
     if any(spec.domains for spec in deployment.stack.specs.services):

@@ -34,11 +34,11 @@ async def _follow_checkpoint(client: Client, revision: StackRevision, on_event: 
         revision = await releases.until(
             client, revision.stack, revision.number, lambda latest: not checkpoints.is_at_checkpoint(latest)
         )
-    if checkpoint := revision.checkpoint:
-        outcome, *omissions = checkpoints.describe(revision.stack, checkpoint)
-        on_event(Notice(outcome, "warning" if checkpoint.obstacle else "note"))
-        for text in omissions:
-            on_event(Notice(text))
+    checkpoint = revision.checkpoint
+    if checkpoint and checkpoints.STEP not in revision.pre_deploy:  # otherwise the failure says it
+        gaps = checkpoints.list_gaps(checkpoint)
+        for text in checkpoints.describe(revision.stack, checkpoint):
+            on_event(Notice(text, "warning" if text in gaps else "note"))
     return revision
 
 

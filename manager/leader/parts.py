@@ -111,7 +111,7 @@ class LeaderParts:
         self.images = Images(controller, self.streams.command)
         self.inventory = Inventory(controller, self.images)
         self.image_keeper = ImageKeeper(controller, self.inventory, dispatcher.image_relay)
-        self.checkpoints = Checkpoints(controller, clock, self.images.ask_node)
+        self.checkpoints = Checkpoints(controller, clock, factory, self.images.ask_node)
         self.supervisor = RevisionSupervisor(controller, factory, clock, self.streams.logs, self.inventory)
         workspace = Workspace(
             Path(info.state_dir, "manager", "git"), Path(info.run_dir, "manager", "git"), info.inner_socket

@@ -15,7 +15,7 @@ from manager.store import Deposed
 from pyswarm.errors import PyswarmError, Unavailable
 from pyswarm.objects import Checkpoint, StackRevision
 from pyswarm.plumbing.concurrency import within
-from pyswarm.rules.stacks.checkpoints import describe_obstacle, is_at_checkpoint
+from pyswarm.rules.stacks.checkpoints import accepts_gaps, find_failure, is_at_checkpoint, list_gaps
 from pyswarm.rules.stacks.revisions import is_unattended
 from pyswarm.status.stored_phrases import with_phrases
 
@@ -56,12 +56,12 @@ class CheckpointSteps:
 
     async def _take(self, revision: StackRevision) -> None:
         try:
-            checkpoint = await self.checkpoints.take(revision.stack, f"before revision {revision.number}")
+            checkpoint = await self.checkpoints.take(revision)
         except Deposed, Unavailable:  # this leader or the next tries again
             return
-        except Exception as error:  # the deploy goes on and says so, whatever has failed
+        except Exception as error:  # the revision must not wait forever, whatever has failed
             log.exception("the checkpoint of stack %s has failed", revision.stack)
-            checkpoint = Checkpoint(obstacle=f"it failed: {error}")
+            checkpoint = Checkpoint(obstacle=f"the stack's data: {error}")
         with suppress(PyswarmError):
             await self.controller.submit(partial(_store, revision, checkpoint))
             await self.advance(revision.stack)
@@ -71,10 +71,12 @@ def _store(begun: StackRevision, checkpoint: Checkpoint, tx: Transaction) -> Non
     revision = tx.view.get(StackRevision, begun.id)
     if revision is None or revision.started_at != begun.started_at or not is_at_checkpoint(revision):
         return
-    if checkpoint.obstacle and is_unattended(revision):  # no terminal shows it
-        warning = describe_obstacle(checkpoint)
-        revision = with_phrases(replace(revision, new_warnings=(*revision.new_warnings, warning)), warning)
-    tx.put(replace(revision, checkpoint=checkpoint))
+    revision = replace(revision, checkpoint=checkpoint)
+    is_news = checkpoint.obstacle or accepts_gaps(revision)
+    if is_news and is_unattended(revision) and not find_failure(revision):  # no terminal shows it
+        gaps = list_gaps(checkpoint)
+        revision = with_phrases(replace(revision, new_warnings=(*revision.new_warnings, *gaps)), *gaps)
+    tx.put(revision)
 
 
 def _list_waiting(view: View) -> dict[str, StackRevision]:

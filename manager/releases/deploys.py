@@ -13,7 +13,7 @@ from manager.core.planner import Transaction
 from manager.core.sealed import unpack
 from manager.core.staged import Staged
 from manager.core.state import View
-from manager.data.restore_points.checkpoint_plan import NO_DATABASE, list_database_services
+from manager.data.restore_points.checkpoint_plan import list_database_services
 from manager.domains.dns_records import status as dns_status
 from manager.releases import (
     checkpoint_need,
@@ -67,7 +67,7 @@ class _Staged:
     def steps(self) -> tuple[str, ...]:
         """Return what has to end before the services change."""
         checkpoint = self.response.checkpoint
-        return (checkpoints.STEP, *self.commands) if checkpoint and not checkpoint.obstacle else self.commands
+        return (checkpoints.STEP, *self.commands) if checkpoint and checkpoint.volumes else self.commands
 
 
 def deploy(
@@ -99,7 +99,10 @@ def deploy(
         return staged.response
     revision = _new_revision(tx.view, factory, request, access, staged.content)
     author = revision.author if author is None else author
-    revision = replace(revision, author=author, accepted_risks=name_refusing(staged.response.all_risks))
+    accepted = set(name_refusing(staged.response.all_risks))
+    if staged.commands and checkpoints.RISK in (request.accepted_risks or ()):  # it may show only at its step
+        accepted.add(checkpoints.RISK.value)
+    revision = replace(revision, author=author, accepted_risks=tuple(sorted(accepted)))
     if (live := _repeated(factory, before, release, staged)) is not None:
         revision = _note_repetition(tx, live, revision, before)
     elif staged.steps:
@@ -119,20 +122,20 @@ def _stage_with_checkpoint(
     tx: Transaction, factory: ObjectFactory, request: DeployRequest, before: Baseline
 ) -> _Staged:
     """Stage the deploy. If it may migrate, its response has the plan for a checkpoint, or why there is none."""
-    checkpoint = checkpoint_need.plan(tx.view, request.stack, before)
+    for_migration = checkpoint_need.plan_for_migration(tx.view, request, before)
+    for_new_image = checkpoint_need.plan_for_new_image(tx.view, request.stack, before)
     databases = {service.spec.name for service in list_database_services(tx.view, request.stack)}
     staged = _stage_against_files(tx, factory, request, before)
     unbuilt = request.pending_builds if request.dry_run else ()
-    may_migrate = staged.commands or checkpoint_need.updates_database_user(
-        before, staged.content.services, databases, unbuilt
-    )
-    if checkpoint is None or not may_migrate:
+    if staged.commands:
+        plan = for_migration
+    elif checkpoint_need.updates_database_user(before, staged.content.services, databases, unbuilt):
+        plan = for_new_image
+    else:
+        plan = None
+    if plan is None or not (plan.volumes or plan.unsaved):
         return staged
-    response = replace(staged.response, checkpoint=checkpoint)
-    # A database elsewhere is no news, so only a plan mentions it.
-    if checkpoint.obstacle not in ("", NO_DATABASE):
-        response = _with_warnings(response, [checkpoints.describe_obstacle(checkpoint)])
-    return replace(staged, response=response)
+    return replace(staged, response=checkpoint_need.add_to_response(staged.response, request.stack, plan))
 
 
 def _stage_against_files(

@@ -50,7 +50,8 @@ def refuse_during_pre_deploy(view: View, stack: str) -> None:
     for revision in view.revisions(stack):
         if is_at_checkpoint(revision):
             raise Conflict(
-                f"stack {stack}: revision {revision.number} is taking its checkpoint: try again in a minute"
+                f"stack {stack}: revision {revision.number} is taking its checkpoint: wait for it, "
+                f"or cancel that revision with `pyswarm stack cancel {stack}`"
             )
         if revision.state == "pre_deploy" and view.get(Service, revision.job) is not None:
             raise Conflict(

@@ -11,7 +11,7 @@ from pyswarm.diagnosis.health import update_wait
 from pyswarm.objects import Reason, Service, StackRevision, Task
 from pyswarm.rules.services.convergence.deadline import ProgressDeadline
 from pyswarm.rules.services.convergence.progress import Progress, Verb, assess, batch_time, monitor
-from pyswarm.rules.stacks.checkpoints import is_at_checkpoint
+from pyswarm.rules.stacks.checkpoints import find_failure, is_at_checkpoint, will_migrate
 from pyswarm.rules.tasks import serving, startup
 from pyswarm.rules.tasks.restarts import STABLE
 from pyswarm.rules.tasks.states import running, running_since
@@ -35,8 +35,11 @@ class Outcome:
 
 def decide(view: View, revision: StackRevision, now: float, deadline: ProgressDeadline) -> Outcome | None:
     """Return the outcome of the revision's `pre_deploy` command or rollout, or None while that is still running."""
-    if is_at_checkpoint(revision):  # the deploy goes on without one that has failed
-        return None if revision.checkpoint is None else Outcome()
+    if is_at_checkpoint(revision):
+        if will_migrate(revision) and 0 < revision.timeout <= now - revision.started_at:
+            # A migration that began now would be stopped halfway.
+            return Outcome(reason(Code.ERROR, detail=f"its checkpoint took more than {revision.timeout:g} s"))
+        return None if revision.checkpoint is None else Outcome(find_failure(revision))
     if revision.state == "pre_deploy":
         return _command_outcome(view, revision, now, deadline)
     services = _awaited(view, revision)

@@ -1,5 +1,5 @@
 """Decides whether and when a commit or an image update is tried again: only if it never ran, because a registry or a
-node was away, or its image was not pushed yet. Does no I/O."""
+node was away, its checkpoint failed, or its image was not pushed yet. Does no I/O."""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -8,6 +8,7 @@ from manager.core.factory import ObjectFactory
 from manager.core.sealed import unpack
 from manager.core.state import View
 from pyswarm.objects import Reason, StackRevision
+from pyswarm.rules.stacks import checkpoints
 from pyswarm.specs import ServiceSpec
 from pyswarm.status.codes import Code
 
@@ -28,7 +29,8 @@ def count_missed_attempt(
     view: View, factory: ObjectFactory, revision: StackRevision, failure: Reason | None
 ) -> StackRevision:
     """Return the revision whose step has just ended, marked for a retry if an outage kept it from running."""
-    if revision.trigger not in ("git", "image") or not is_outage(failure):
+    lacks_checkpoint = failure is not None and failure.code == checkpoints.RISK
+    if revision.trigger not in ("git", "image") or not (is_outage(failure) or lacks_checkpoint):
         return revision
     if _has_run(view, revision, unpack(factory, revision.content).services):
         return revision

@@ -147,7 +147,13 @@ class VolumeCommands:
 
     async def _checkpoint(self, request: ask.CheckpointVolumes, exchange: Exchange) -> ask.Nothing:
         root, names = self._moves.root, list(request.copies)
-        await checkpoints.require_room(root, names, max_files=request.max_files, max_bytes=request.max_bytes)
+        await checkpoints.require_room(
+            root,
+            names,
+            max_files=request.max_files,
+            max_bytes=request.max_bytes,
+            is_last_resort=request.is_last_resort,
+        )
         if not request.dry_run:
             hooks = {name: _freeze_hooks(request.hooks.get(name, {})) for name in names}
             await checkpoints.copy_volumes(root, request.copies, self._moves.hold(hooks))

@@ -30,7 +30,9 @@ limit=$1; shift
 """A script that prints the number of files and their bytes on disk. It stops counting beyond a limit."""
 
 
-async def require_room(root: Path, names: list[str], *, max_files: int, max_bytes: int) -> None:
+async def require_room(
+    root: Path, names: list[str], *, max_files: int, max_bytes: int, is_last_resort: bool = False
+) -> None:
     """Raise NoSpace unless these volumes are within the limits, and their copies would leave the disk enough room.
 
     `max_bytes` applies only if the files' content has to be copied."""
@@ -46,7 +48,10 @@ async def require_room(root: Path, names: list[str], *, max_files: int, max_byte
         )
     # A clone takes its full size once a migration has rewritten the original, which needs as much room again for that.
     usage = await in_thread(shutil.disk_usage, root)
-    need = 2 * size + full_disk.wanted_free(usage.total)
+    margin = full_disk.wanted_free(usage.total)
+    need = 2 * size + margin
+    if is_last_resort:  # most migrations rewrite little, and a stack's last restore point gives way late
+        need = size + min(margin, size + full_disk.reserved_for_services(usage.total))
     if need > usage.free:
         raise NoSpace(
             f"a copy of {decimal_size(size)} needs {decimal_size(need)} of free disk space, and the node has "

@@ -124,6 +124,10 @@ class Checkpoint(Message):
     """The other data that the stack writes, each with the reason."""
     obstacle: str = ""
     """Why there is no checkpoint."""
+    revision: int = 0
+    """The revision that a rollback to it runs; 0 if its data is from before the stack's first."""
+    migrates: bool = False
+    """In a plan: whether a `pre_deploy` command follows."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

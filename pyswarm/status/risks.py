@@ -43,6 +43,7 @@ class RiskCode(StrEnum):
     MEMBER_NOT_RESTORED = "member-not-restored"
     GROUP_SPLIT = "group-split"
     WRITES_LOST = "writes-lost"
+    MIGRATION_WITHOUT_CHECKPOINT = "migration-without-checkpoint"
     DATA_REPLACED = "data-replaced"
     FILES_OLDER_THAN_DATABASE = "files-older-than-database"
     LAST_NODE_DRAINED = "last-node-drained"
@@ -111,6 +112,7 @@ VERDICTS: Mapping[str, Verdict] = {
     # The loss could not be undone.
     RiskCode.LAST_ADMIN_LEAVES: Verdict.REFUSE,
     RiskCode.WRITES_LOST: Verdict.REFUSE,
+    RiskCode.MIGRATION_WITHOUT_CHECKPOINT: Verdict.REFUSE,
     RiskCode.NODE_HAS_DATA: Verdict.REFUSE,
     RiskCode.NODE_HAS_IMAGES: Verdict.REFUSE,
     RiskCode.LAST_IMAGE_COPY: Verdict.REFUSE,

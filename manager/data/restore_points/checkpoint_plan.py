@@ -1,57 +1,89 @@
-"""Decides what a checkpoint of a stack copies, and which older checkpoints it displaces. Does no I/O."""
+"""Decides what a checkpoint of a stack saves, and which older checkpoints it displaces. Does no I/O."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from manager.core.state import View
-from manager.data.volumes.copies import writing_services
+from manager.data.restore_points.recording import list_binds
+from manager.data.volumes.copies import list_writers
 from manager.data.volumes.groups import groups
+from manager.mounts.backup_series import destination_of
 from pyswarm.identity.stack_names import stack_of
-from pyswarm.identity.workloads import ONE_OFF, recorded_stack, workload_of
-from pyswarm.objects import Checkpoint, RestorePoint, Service, Volume
+from pyswarm.identity.workloads import recorded_stack
+from pyswarm.objects import SLOT_OF_LABEL, Checkpoint, RestorePoint, Service, Volume
 from pyswarm.plumbing.grouping import group_by
 from pyswarm.rules.data.contents import contents_of_service, holds_database, server_contents
 from pyswarm.rules.data.mounts import written_sources
-from pyswarm.rules.tasks.states import is_global
-from pyswarm.rules.volumes.generations import has_data
+from pyswarm.rules.tasks.states import is_global, lost
+from pyswarm.rules.volumes.backup_rules import exclusion
 from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.rules.volumes.volume_state import is_committed, on_its_way
 from pyswarm.rules.volumes.volume_titles import bound_path
+from pyswarm.specs import ServiceSpec
 
 KEPT_CHECKPOINTS = 3
-NO_DATABASE = "none of its volumes holds a database"
+
+Batch = Sequence[Volume]
+"""Volumes on one node that are saved from one snapshot."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CheckpointPlan:
-    """Each batch of volumes is on one node, and is copied from one snapshot."""
-
-    databases: Sequence[Sequence[Volume]] = ()
-    """Either all of these are copied, or there is no checkpoint: its files would be older than a database."""
-    files: Sequence[Sequence[Volume]] = ()
-    left_out: dict[str, str] = field(default_factory=dict[str, str])
-    """The title of each volume that cannot be copied and the cause, by its name."""
-    obstacle: str = ""
+    databases: Sequence[Batch] = ()
+    files: Sequence[Batch] = ()
+    """They are saved after the databases, which may refer to them."""
+    migrates: bool = False
+    """Whether a `pre_deploy` command follows, so that the checkpoint may cost what it must."""
+    needed: frozenset[str] = frozenset()
+    """The names of the volumes and directories without which the checkpoint is no way back."""
+    backed_up: frozenset[str] = frozenset()
+    """The names of the volumes that have a backup destination."""
+    unsaved: dict[str, str] = field(default_factory=dict[str, str])
+    """The title of each volume or directory that cannot be saved and the cause, by its name."""
 
     @property
     def volumes(self) -> list[Volume]:
         return [volume for batch in (*self.databases, *self.files) for volume in batch]
 
-    def without(self, failures: Mapping[str, str]) -> CheckpointPlan:
-        """Return what remains if these volumes cannot be copied. `failures` has the causes, by name."""
-        for volume in (volume for batch in self.databases for volume in batch):
-            if volume.spec.name in failures:
-                return CheckpointPlan(
-                    obstacle=f"{title(volume)} cannot be copied: {failures[volume.spec.name]}"
-                )
-        files = ([volume for volume in batch if volume.spec.name not in failures] for batch in self.files)
-        titles = {volume.spec.name: title(volume) for volume in self.volumes}
-        left_out = {name: f"{titles.get(name, name)}: {cause}" for name, cause in failures.items()}
-        return replace(self, files=list(filter(None, files)), left_out=self.left_out | left_out)
+    @property
+    def obstacles(self) -> list[str]:
+        return sorted(text for name, text in self.unsaved.items() if name in self.needed)
 
-    def summarize(self) -> Checkpoint:
-        left_out = tuple(sorted(self.left_out.values()))
-        return Checkpoint(volumes=tuple(map(title, self.volumes)), left_out=left_out, obstacle=self.obstacle)
+    def insists_on(self, batch: Batch) -> bool:
+        """Return whether the batch is saved even beyond the limits of a copy."""
+        return self.migrates and not self.needed.isdisjoint(names_of(batch))
+
+    def has_backups(self, batch: Batch) -> bool:
+        return self.backed_up.issuperset(names_of(batch))
+
+    def without(self, failures: Mapping[str, str]) -> CheckpointPlan:
+        """Return what remains if these volumes cannot be saved. `failures` has the causes, by name."""
+
+        def remaining(batches: Sequence[Batch]) -> list[Batch]:
+            return list(
+                filter(None, ([v for v in batch if v.spec.name not in failures] for batch in batches))
+            )
+
+        titles = {volume.spec.name: title(volume) for volume in self.volumes}
+        unsaved = {name: f"{titles.get(name, name)}: {cause}" for name, cause in failures.items()}
+        return replace(
+            self,
+            databases=remaining(self.databases),
+            files=remaining(self.files),
+            unsaved=self.unsaved | unsaved,
+        )
+
+    def summarize(self, *, is_accepted: bool) -> Checkpoint:
+        """`is_accepted` says that a user prefers an incomplete checkpoint to none."""
+        if self.obstacles and not is_accepted:
+            return Checkpoint(obstacle="; ".join(self.obstacles))
+        return Checkpoint(
+            volumes=tuple(map(title, self.volumes)), left_out=tuple(sorted(self.unsaved.values()))
+        )
+
+
+def names_of(batch: Batch) -> list[str]:
+    return [volume.spec.name for volume in batch]
 
 
 def title(volume: Volume) -> str:
@@ -72,74 +104,88 @@ def _list_services(view: View, stack: str) -> list[Service]:
     return [service for service in members if recorded_stack(service.spec) and not service.pending_delete]
 
 
-def plan_checkpoint(view: View, stack: str) -> CheckpointPlan:
-    """Return the plan for the data that the stack's services write now."""
+def plan_checkpoint(view: View, stack: str, migrated: Sequence[ServiceSpec] = ()) -> CheckpointPlan:
+    """Return the plan for the data that the stack's services write now. If `pre_deploy` commands follow, `migrated` has
+    the deploy's services, whose data is saved too."""
     services = _list_services(view, stack)
-    writers = _find_writers(view, stack, services)
-    written = sorted(filter(None, (view.get(Volume, id) for id in writers)), key=title)
-    owners = list_database_services(view, stack)
-    contents = [content for service in owners for content in contents_of_service(service)]
-    for content in contents:
-        if content.source.startswith("/") and holds_database([content]):
-            return CheckpointPlan(
-                obstacle=f"its database is in a node's directory, {content.source}, and not in a volume"
-            )
+    written = sorted(_list_written(view, stack, services, migrated), key=title)
     # A server's other volumes may have its log or its tablespaces.
-    servers = {service.spec.name for service in owners if server_contents(contents_of_service(service))}
-    owner_names = {service.spec.name for service in owners}
+    servers = {s.id for s in list_database_services(view, stack) if server_contents(contents_of_service(s))}
     databases = [
         volume
         for volume in written
-        if (writers[volume.id] & owner_names and holds_database(volume.contents))
-        or (writers[volume.id] & servers and volume.node_id)
+        if holds_database(volume.contents)
+        or any(writer.id in servers for writer in list_writers(view, volume))
     ]
-    if not databases:
-        return CheckpointPlan(obstacle=NO_DATABASE)
-    own = {service.spec.name for service in services}
-    obstacles = {
-        volume.spec.name: obstacle
-        for volume in written
-        if (obstacle := _find_obstacle(view, stack, volume, writers[volume.id] - own))
-    }
     files = {volume.id for volume in written if volume not in databases}
+    file_groups = sorted(groups(view, lambda volume: volume.id in files), key=lambda group: title(group[0]))
+    needed = {v.spec.name for v in (written if migrated else databases) if not _is_optional(stack, v)}
+    obstacles = {v.spec.name: cause for v in written if (cause := _find_obstacle(view, stack, v))}
+    contents = [content for service in services for content in contents_of_service(service)]
+    for directory in list_binds(view, stack):
+        obstacles[directory.name] = "it is a node's directory, and not a volume"
+        if migrated or holds_database(content for content in contents if content.source == directory.name):
+            needed.add(directory.name)
+
+    def split(volumes: Sequence[Volume]) -> list[Batch]:
+        """A volume that has opted out must not keep the others from being saved."""
+        return list(group_by(volumes, lambda v: (v.node_id, _is_optional(stack, v))).values())
+
     return CheckpointPlan(
-        databases=list(group_by(databases, lambda volume: volume.node_id).values()),
-        files=sorted(groups(view, lambda volume: volume.id in files), key=lambda batch: title(batch[0])),
+        databases=split(databases),
+        files=[batch for group in file_groups for batch in split(group)],
+        migrates=bool(migrated),
+        needed=frozenset(needed),
+        backed_up=frozenset(volume.spec.name for volume in written if destination_of(view, volume)),
     ).without(obstacles)
 
 
-def _find_writers(view: View, stack: str, services: Sequence[Service]) -> dict[str, set[str]]:
-    """Return the names of all services that write to each volume which one of `services` writes, by the volume's id."""
-    names = {name for service in services for name in written_sources(service.spec, "volume", "cluster")}
+def _list_written(
+    view: View, stack: str, services: Sequence[Service], migrated: Sequence[ServiceSpec]
+) -> list[Volume]:
+    """Return the volumes with data that one of these services writes, or will write."""
+    specs, ids = (*(service.spec for service in services), *migrated), {service.id for service in services}
+    names = {name for spec in specs for name in written_sources(spec, "volume", "cluster")}
+    # A service that was removed gets its anonymous volumes back.
+    returning = {spec.name for spec in migrated} - {service.spec.name for service in services}
+
+    def is_written(volume: Volume) -> bool:
+        if volume.owner and volume.owner.service in returning:
+            return True
+        is_named = volume.spec.labels.get(SLOT_OF_LABEL, volume.spec.name) in names
+        return is_named or any(writer.id in ids for writer in list_writers(view, volume))
+
     mounted = filter(None, (view.by_name(Volume, name) for name in sorted(names)))
-    writers = {
-        volume.id: set(writing_services(view, volume))
-        for volume in (*view.stack(stack).members(Volume), *mounted)
-        if volume.node_id or volume.scattered or volume.contents  # any other has never been written
-    }
-    own = {service.spec.name for service in services}
-    return {id: names for id, names in writers.items() if names & own}
+    volumes = {volume.id: volume for volume in (*view.stack(stack).members(Volume), *mounted)}
+    return [volume for volume in volumes.values() if _may_have_data(volume) and is_written(volume)]
 
 
-def _find_obstacle(view: View, stack: str, volume: Volume, strangers: set[str]) -> str:
-    home = view.node(volume.node_id)
+def _may_have_data(volume: Volume) -> bool:
+    if options := volume.spec.driver.options:
+        return bool(volume.uses) and options.get("type") != "tmpfs"
+    return bool(volume.stored_on or volume.scattered) and not volume.node_path
+
+
+def _is_optional(stack: str, volume: Volume) -> bool:
+    """Return whether the volume has opted out, or a restore of the stack would not return it."""
+    return stack_of(volume) != stack or exclusion(volume) in ("opted-out", "per-node")
+
+
+def _find_obstacle(view: View, stack: str, volume: Volume) -> str:
     if stack_of(volume) != stack:  # a stack returns only its own data
         return "it is external"
-    if any(not _is_one_off(view, name) for name in strangers):
-        return "a service outside the stack writes to it too"
     if not volume.node_id or volume.spec.driver.options:
         return "its data is not on a single node's own disk"
-    if home is None or not view.is_ready(home.id) or not has_data(volume):
-        return "no reachable node has its data"
-    # Until its commit, a replacement leaves the data as it is.
-    if volume.move is not None and (volume.replacement is None or is_committed(volume)):
-        return f"its data is {on_its_way(volume)}"
-    return ""
+    return "no reachable node has its data" if lost(view.node(volume.node_id)) else ""
 
 
-def _is_one_off(view: View, name: str) -> bool:
-    service = view.service_named(name)
-    return service is not None and workload_of(service.spec) is ONE_OFF
+def find_unsettled(plan: CheckpointPlan) -> dict[str, str]:
+    """Return, by name, why volumes can be saved only later. Until its commit, a replacement leaves data as it is."""
+    return {
+        volume.spec.name: f"its data is {on_its_way(volume)}"
+        for volume in plan.volumes
+        if volume.move is not None and (volume.replacement is None or is_committed(volume))
+    }
 
 
 def list_displaced(view: View, stack: str) -> list[RestorePoint]:

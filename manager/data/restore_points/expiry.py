@@ -17,10 +17,12 @@ from manager.data.restore_points.removal import delete_volume
 from manager.data.volumes.users import is_data_missing
 from pyswarm.docker.labels import KEPT_CAUSE, KEPT_OF, KEPT_SOURCE
 from pyswarm.errors import Conflict, Unavailable
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Volume
 from pyswarm.plumbing.clock import Clock
 from pyswarm.plumbing.concurrency import within
-from pyswarm.rules.volumes.kept_data import find_expiries, is_kept
+from pyswarm.rules.stacks.checkpoints import is_at_checkpoint
+from pyswarm.rules.volumes.kept_data import find_expiries, is_kept, is_unfinished
 
 log = logging.getLogger(__name__)
 
@@ -78,6 +80,8 @@ def _list_adopted(view: View) -> list[Volume]:
 def list_expired(view: View, now: float) -> list[Volume]:
     def is_due(kept: Volume) -> bool:
         """The machine of a removed node reports its restore points anew if it joins again."""
+        if is_unfinished(kept) and any(map(is_at_checkpoint, view.revisions(stack_of(kept)))):
+            return False
         return kept.expires_at <= now or view.node(kept.node_id) is None
 
     if not (due := [volume for volume in view.volumes() if is_kept(volume) and is_due(volume)]):

@@ -26,12 +26,15 @@ def locate(view: View, point: RestorePoint) -> RestorePoint:
         return replace(point, place=", ".join(destinations), keep=keep)
     if point.is_removal:
         point = replace(point, volumes=tuple(_with_kept(view, point.stack, entry) for entry in point.volumes))
-    holders = list(filter(None, (view.by_name(Volume, entry.kept or entry.name) for entry in point.volumes)))
-    nodes = sorted({view.hostname(volume.node_id) for volume in holders if volume.node_id})
+    local = [entry for entry in point.volumes if not entry.snapshot]
+    holders = list(filter(None, (view.by_name(Volume, entry.kept or entry.name) for entry in local)))
+    places = sorted({view.hostname(volume.node_id) for volume in holders if volume.node_id})
+    if len(local) < len(point.volumes):
+        places.append("the backup destination")
     expires_at = min(
         filter(None, (point.expires_at, *(volume.expires_at for volume in holders))), default=0.0
     )
-    return replace(point, place=", ".join(nodes) or "the managers", expires_at=expires_at)
+    return replace(point, place=", ".join(places) or "the managers", expires_at=expires_at)
 
 
 def _with_kept(view: View, stack: str, entry: SavedVolume) -> SavedVolume:

@@ -33,9 +33,15 @@ MOST_RECORDS: Keep = {"last": "1000", "daily": "10000"}
 def select_spared(view: View, stack: str, wanted: Mapping[str, Collection[str]]) -> set[str]:
     """Return the snapshots of the stack's backups that any of its volumes keeps, so that they all expire together.
 
-    `wanted` has, by name, what each volume that is being pruned keeps. Any other volume keeps all that it has."""
+    `wanted` has, by name, what each volume that is being pruned keeps. Any other volume keeps all that it has.
+    A backup also stays while a checkpoint has part of it."""
+
+    checkpoints = (point for point in view.stack(stack).restore_points if point.kind == "checkpoint")
+    pinned = {entry.snapshot for point in checkpoints for entry in point.volumes}
 
     def is_wanted(entry: SavedVolume) -> bool:
+        if entry.snapshot in pinned:
+            return True
         if entry.name in wanted:
             return entry.is_among(wanted[entry.name])
         volume = view.by_name(Volume, entry.name)
@@ -127,7 +133,7 @@ def _select_kept_points(view: View, stack: str, now: float) -> set[str]:
     times = select_kept_times(backups, MOST_RECORDS if len(backups) > int(MOST_RECORDS["last"]) else {}, now)
 
     def stays(point: RestorePoint) -> bool:
-        if point.is_removal:
+        if point.expires_at:
             return now < point.expires_at
         if point.kind != "backup":
             return point.is_pending or _has_data(view, point)
@@ -137,7 +143,7 @@ def _select_kept_points(view: View, stack: str, now: float) -> set[str]:
 
 
 def _has_data(view: View, point: RestorePoint) -> bool:
-    kept = [view.by_name(Volume, entry.kept) for entry in point.volumes]
+    kept = [view.by_name(Volume, entry.kept) for entry in point.volumes if not entry.snapshot]
     return bool(kept) and all(volume is not None and stack_of(volume) == point.stack for volume in kept)
 
 

@@ -20,9 +20,10 @@ from manager.core.state import View
 from manager.core.writes import acceptances, dry_run, when_free, with_all_warnings
 from manager.data.backups.announcements import announce_directories, find_added_directories
 from manager.data.backups.scheduler import notes_on_existing_backups
+from manager.data.restore_points.checkpoint_plan import CheckpointPlan
 from manager.data.restore_points.checkpoints import Checkpoints
 from manager.notifications import protection
-from manager.releases import deploys, order, removals, unattended
+from manager.releases import checkpoint_need, deploys, order, removals, unattended
 from manager.releases.git import sources as git_sources
 from manager.releases.git.follower import Preparation
 from manager.releases.git.replies import Refusal
@@ -33,6 +34,7 @@ from manager.secrets import left_variables
 from manager.stacks import changes as stack_changes
 from manager.stacks import previews, purging, variables
 from pyswarm.api import (
+    ALL_RISKS,
     AbandonDeployRequest,
     DeployAction,
     DeployRequest,
@@ -44,7 +46,7 @@ from pyswarm.errors import NotFound, PermissionDenied, PyswarmError
 from pyswarm.plumbing.clock import Clock
 from pyswarm.plumbing.concurrency import within
 from pyswarm.rules.backups import rehearsal
-from pyswarm.rules.stacks.checkpoints import describe_obstacle, is_at_checkpoint
+from pyswarm.rules.stacks.checkpoints import is_at_checkpoint
 from pyswarm.rules.stacks.revisions import current
 from pyswarm.transport.rpc import Peer
 
@@ -89,6 +91,8 @@ class DeployService:
         request = replace(request, services=tuple(services))
         await within(CHECKPOINT_WAIT, self.controller.until(partial(_is_past_checkpoint, request.stack)))
         await self.supervisor.advance(request.stack)
+        if not (request.dry_run or request.preview) and any(spec.pre_deploy for spec in request.services):
+            request = await self._with_surveyed_risks(request, peer)
 
         def deploy(tx: Transaction) -> DeployResponse:
             preview, access = tx.view.stack(request.stack).preview, self.permissions.access(tx.view, peer)
@@ -118,8 +122,8 @@ class DeployService:
         response = await when_free(
             self.controller, self.clock, partial(dry_run if request.dry_run else _with_bundles, deploy)
         )
-        if request.dry_run:
-            response = await self._with_survey(request.stack, response)
+        if request.dry_run and (plan := await self._survey(request, response)):
+            response = checkpoint_need.add_to_response(response, request.stack, plan)
         created = (each.id for each in response.actions if (each.kind, each.action) == ("volume", "create"))
         existing = await notes_on_existing_backups(
             self.controller,
@@ -135,13 +139,21 @@ class DeployService:
         )
         return with_all_warnings(response)
 
-    async def _with_survey(self, stack: str, response: DeployResponse) -> DeployResponse:
-        """Add to a plan what only the nodes know: which volumes do not fit its checkpoint."""
-        if response.checkpoint is None or response.checkpoint.obstacle:
-            return response
-        checkpoint = await self.checkpoints.survey(stack)
-        warnings = (describe_obstacle(checkpoint),) if checkpoint.obstacle else ()
-        return replace(response, checkpoint=checkpoint, warnings=(*response.warnings, *warnings))
+    async def _survey(self, request: DeployRequest, planned: DeployResponse) -> CheckpointPlan | None:
+        """Return the planned checkpoint with what only the nodes know: which volumes do not fit."""
+        if planned.checkpoint is None or not planned.checkpoint.volumes:
+            return None
+        return await self.checkpoints.survey(
+            request.stack, request.services if planned.checkpoint.migrates else ()
+        )
+
+    async def _with_surveyed_risks(self, request: DeployRequest, peer: Peer) -> DeployRequest:
+        """Find out before anything changes whether the nodes have room for the checkpoint of a migration."""
+        stage = partial(self.stage_deploy, request=replace(request, dry_run=True), peer=peer)
+        trial = partial(dry_run, self.permissions.authorized(peer, stage, [ALL_RISKS]))
+        plan = await self._survey(request, await when_free(self.controller, self.clock, trial))
+        found = checkpoint_need.list_risks(request.stack, plan) if plan else ()
+        return replace(request, release=replace(request.release, risks=(*request.release.risks, *found)))
 
     def stage_deploy(self, tx: Transaction, request: DeployRequest, peer: Peer) -> DeployResponse:
         access = preview_deploys.access_for(tx.view, self.permissions.access(tx.view, peer), request)

@@ -145,6 +145,8 @@ class CheckpointVolumes(NodeRequest[Nothing]):
     max_bytes: int
     """Applies only to a disk without reflinks."""
     dry_run: bool = False
+    is_last_resort: bool = False
+    """Whether nothing else can save the data, so that the copy may leave less room on the disk."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

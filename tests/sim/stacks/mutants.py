@@ -25,7 +25,15 @@ from manager.data.volumes import previews as preview_volumes
 from manager.dispatcher.proxy_table import ProxyTracker
 from manager.domains.routing import targets
 from manager.mounts import replica_volumes, volume_generations
-from manager.releases import auto_update, deploys, kept_protection, preview_cleanup, rollbacks, steps
+from manager.releases import (
+    auto_update,
+    checkpoint_need,
+    deploys,
+    kept_protection,
+    preview_cleanup,
+    rollbacks,
+    steps,
+)
 from manager.releases.git import sources as git_sources
 from manager.scheduler.scheduler import Scheduler
 from manager.services import desired, scaling
@@ -578,8 +586,8 @@ _UNDONE_RELEASE = History(("known database", "uploads"), (Step(deploy), Step(rol
 _ALL_MOMENTS = History(("known database", "operator"), (Step(deploy), Step(recover_fully)))
 
 
-def _files_first(view, stack, plan_checkpoint=checkpoints.plan_checkpoint):
-    plan = plan_checkpoint(view, stack)
+def _files_first(view, stack, migrated, plan_checkpoint=checkpoints.plan_checkpoint):
+    plan = plan_checkpoint(view, stack, migrated)
     return replace(plan, databases=plan.files, files=plan.databases)
 
 
@@ -603,6 +611,13 @@ RECOVERY_MUTANTS = {
     ),
     "a checkpoint copies the files first": Mutant(
         checkpoints, "plan_checkpoint", _files_first, "refer to missing files", _UNDONE_RELEASE
+    ),
+    "a migration needs no checkpoint": Mutant(
+        checkpoint_need,
+        "plan_for_migration",
+        _always(None),
+        "migrates without a copy",
+        History(("named volume", "pre_deploy"), (Step(deploy),)),
     ),
     "a restore copies the live data": Mutant(
         choice,

@@ -56,7 +56,7 @@ VARIABLE_FEATURES = (
 RARE_FEATURES = ("disposable volumes",)
 """Only a few of the histories for data have them, because they leave little data to check."""
 RECOVERY_FEATURES = ("known database", "uploads")
-"""The nodes recognize the database, so that deploys take checkpoints. Another service keeps a file for each row."""
+"""The nodes recognize the database, so new images get checkpoints. Another service keeps a file for each row."""
 FEATURES = (
     *FIXED_FEATURES,
     *FILE_FEATURES,

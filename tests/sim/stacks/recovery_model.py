@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 from pyswarm.docker.labels import KEPT_CAUSE, KEPT_OF
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import NodeState, RestorePoint, StackRevision, Volume
 from pyswarm.objects.volume_operations import Load
 from pyswarm.specs import STACK_LABEL
@@ -70,9 +71,33 @@ class RecoveryModel:
             self._note_restore(scratch, code)
         elif not scratch and _list_switching(before):
             self._check_data(self.restores[-1])
+        for job in (service for id, service in after.services.items() if id not in before.services):
+            if re.search(rf"^{STACK}_.*-pre-deploy-\d+-\d+$", job.spec.name):
+                self._check_way_back(after)
         for id, old in before.volumes.items():
             if id not in after.volumes and 0 < old.expires_at <= self._now() and not self.is_purging:
                 self._check_expiry(old, after)
+
+    def _check_way_back(self, world: World) -> None:
+        """No deploy's `pre_deploy` runs on written data without a restore point, unless a user has accepted that."""
+        revision = self._find_newest_revision()
+        if revision.stack != STACK or "migration-without-checkpoint" in revision.accepted_risks:
+            return
+        points = (p for p in self._records(RestorePoint) if p.cause == f"before revision {revision.number}")
+        saved = {entry.name for point in points for entry in point.volumes if entry.at >= revision.started_at}
+        own = {volume.spec.name for volume in world.volumes.values() if stack_of(volume) == STACK}
+        for container in self._outside.containers:
+            # A database that this deploy has started for its command had no rows before.
+            if container.runs and container.stack == STACK and container.started_at < revision.started_at:
+                written = {
+                    name for name in container.volumes.values() if container.node.volumes.disk.get(name)
+                }
+                unsaved = sorted(written & own - saved)
+                require(
+                    "way back",
+                    not unsaved,
+                    f"revision {revision.number} migrates without a copy of {unsaved}",
+                )
 
     def _note_restore(self, scratch: dict[str, str], code: Code) -> None:
         revision = self._find_newest_revision()

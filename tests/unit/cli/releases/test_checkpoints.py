@@ -1,6 +1,7 @@
 """A deploy that may migrate starts with a checkpoint, which expires."""
 
 import asyncio
+import re
 from dataclasses import replace
 
 import pytest
@@ -8,14 +9,15 @@ import pytest
 from manager.data.restore_points import checkpoints
 from manager.data.restore_points.checkpoint_plan import CheckpointPlan, plan_checkpoint
 from manager.data.restore_points.expiry import delete_expired, list_expired
-from pyswarm.errors import Invalid, NoSpace
-from pyswarm.objects import DatabaseFiles, Volume, VolumeOwner
+from pyswarm.errors import Invalid, NoSpace, Outage
+from pyswarm.objects import DatabaseFiles, Volume, VolumeMove, VolumeOwner
 from pyswarm.rules.volumes.kept_data import lifetime
 from pyswarm.specs import VolumeSpec
 from tests.unit.restore_points import VERB, intercept, mark_stored, run
 from tests.unit.service_data import DATA, POSTGRES_16, postgres, report_content
 from tests.unit.stack_releases import history, hooked, pinned, service, settled, specs, write
 
+RISK = "migration-without-checkpoint"
 WAY_BACK = "`pyswarm stack rollback --with-data shop`"
 
 
@@ -76,15 +78,89 @@ def test_other_deploys_do_not_wait(shop, project):
     assert history(shop)[-1].applied_at and not copied(shop)
 
 
-def test_a_stack_without_a_database_gets_none(swarm, project):
-    write_shop(project, service(1), service(1, volumes=["data:/data"]))
-    run(swarm, "deploy")
+def test_a_migration_gets_a_checkpoint_whatever_the_data_is(swarm, project):
+    swarm.played.answers[VERB] = {}
+    write_shop(project, hooked(1), service(1, volumes=["data:/data"]))
+    assert "checkpoint" not in run(swarm, "deploy"), "a first deploy has no data"
+    mark_stored(swarm)
     write_shop(project, hooked(2), service(1, volumes=["data:/data"]))
-    assert "no checkpoint of the stack's data: none of its volumes holds a database" in run(
-        swarm, "stack plan"
-    )
-    assert "checkpoint" not in run(swarm, "deploy")
-    assert VERB not in dict(swarm.played.asked)
+    assert f"took a checkpoint of shop_data, shop_uploads: {WAY_BACK}" in run(swarm, "deploy")
+
+
+def refuse(shop, monkeypatch, name, error, *, surveys=False):
+    async def answer(arguments):
+        if name in arguments:
+            raise error
+
+    intercept(shop, monkeypatch, answer, surveys=surveys)
+
+
+def test_a_migration_beyond_the_limits_is_copied_anyway_without_a_destination(shop, project, monkeypatch):
+    async def refuse_limited(arguments):
+        if "is_last_resort" not in arguments:
+            raise NoSpace("it would take too long")
+
+    intercept(shop, monkeypatch, refuse_limited)
+    write_shop(project, hooked(2))
+    assert "took a checkpoint of shop_data, shop_uploads" in run(shop, "deploy")
+
+
+def test_a_migration_without_room_is_refused_before_anything_changes(shop, project, monkeypatch):
+    refuse(shop, monkeypatch, "uploads", NoSpace("the disk is full"), surveys=True)
+    write_shop(project, hooked(2))
+    assert f"a deploy needs `--accept {RISK}`" in run(shop, "stack plan")
+    refusal = run(shop, "deploy", 1)
+    assert refusal.count("no checkpoint can save shop_uploads: the disk is full") == 1
+    assert len(history(shop)) == 1 and not copied(shop)
+    run(shop, f"deploy --accept {RISK}")
+    assert history(shop)[-1].accepted_risks == (RISK,)
+
+
+def test_a_checkpoint_that_fails_ends_the_release_before_its_migration(shop, project, monkeypatch):
+    refuse(shop, monkeypatch, "uploads", Invalid("it would freeze too long"))
+    before = specs(shop)
+    write_shop(project, hooked(2))
+    output = run(shop, "deploy --yes", 1)
+    assert "no checkpoint could save shop_uploads: it would freeze too long" in output
+    assert f"--accept {RISK}" in output and "damaged" not in output
+    assert specs(shop) == before and not points(shop) and not kept(shop)
+    assert "the checkpoint leaves out shop_uploads" in run(shop, f"deploy --accept {RISK}")
+    assert [entry.name for entry in points(shop)[0].volumes] == ["shop_data"]
+
+
+def test_a_volume_that_has_opted_out_refuses_no_migration(shop, project, monkeypatch):
+    services = {"db": postgres(16), "web": {**service(1), "volumes": ["uploads:/uploads"]}}
+    volumes = {"data": {}, "uploads": {"x-pyswarm": {"backup": False}}}
+    write(project, services, name="shop", volumes=volumes)
+    run(shop, "deploy")
+    refuse(shop, monkeypatch, "uploads", NoSpace("too large"))
+    write(project, {**services, "web": {**services["web"], **hooked(2)}}, name="shop", volumes=volumes)
+    assert "the checkpoint leaves out shop_uploads: too large" in run(shop, "deploy")
+
+
+@pytest.mark.parametrize("web", [service(2), hooked(1)], ids=["image", "pre_deploy"])
+def test_a_copy_is_repeated_after_its_agent_has_restarted(shop, project, monkeypatch, web):
+    outages = [Outage("the connection was lost")] * 2
+
+    async def interrupt(_):
+        if outages:
+            raise outages.pop()
+
+    intercept(shop, monkeypatch, interrupt)
+    monkeypatch.setattr(checkpoints, "RETRY_DELAYS", (0.0, 0.0))
+    write_shop(project, web)
+    assert "took a checkpoint of shop_data, shop_uploads" in run(shop, "deploy")
+    assert len(kept(shop)) == 2
+
+
+def test_a_migration_waits_for_data_that_moves(shop, project):
+    data = shop.objects(lambda view: view.by_name(Volume, "shop_data"))
+    shop.note(data, move=VolumeMove(to=data.node_id, group=data.id, since=1.0))
+    write_shop(project, hooked(2))
+    assert "starts with a checkpoint" in run(shop, "deploy -d") and not copied(shop)
+    shop.note(data, move=None)
+    settled(shop, (1, "succeeded"), (2, "succeeded"))
+    assert len(points(shop)[0].volumes) == 2
 
 
 def test_sqlite_counts_as_a_database(swarm, project):
@@ -106,9 +182,7 @@ def test_a_failed_migration_names_the_way_back(shop, project):
 def test_the_plan_says_that_the_database_does_not_fit(shop, project):
     shop.played.answers[VERB] = NoSpace("the disk is too small")
     write_shop(project, service(2))
-    refusal = (
-        "warning: this deploy gets no checkpoint of the stack's data: shop_data cannot be copied: the disk is"
-    )
+    refusal = "warning: this deploy gets no checkpoint, because it cannot save shop_data: the disk is too"
     assert refusal in run(shop, "stack plan")
     assert refusal in run(shop, "deploy")
     assert copied(shop) == [["shop_data"]] and not points(shop) and not kept(shop)
@@ -120,7 +194,9 @@ def test_the_plan_says_that_a_nodes_directory_gets_none(swarm, project):
     run(swarm, "deploy")
     report_content(swarm, "shop_db", DATA, POSTGRES_16)
     write_shop(project, service(2), postgres(16, f"/srv/db:{DATA}"))
-    assert run(swarm, "stack plan").count("its database is in a node's directory, /srv/db") == 1
+    assert run(swarm, "stack plan").count("/srv/db: it is a node's directory") == 1
+    write_shop(project, hooked(2), postgres(16, f"/srv/db:{DATA}"))
+    assert RISK in run(swarm, "deploy", 1)
 
 
 def test_the_plan_says_which_files_do_not_fit(shop, project, monkeypatch):
@@ -147,14 +223,8 @@ def test_an_object_store_counts_as_files(swarm, project):
     assert copied(swarm) == [["shop_data"], ["shop_uploads"]]
 
 
-@pytest.mark.parametrize(
-    ("external", "outcome", "count"),
-    [
-        ("uploads", "the checkpoint leaves out uploads: it is external", 1),
-        ("data", "no checkpoint of the stack's data: data cannot be copied: it is external", 0),
-    ],
-)
-def test_an_external_volume_is_not_copied(swarm, project, external, outcome, count):
+@pytest.mark.parametrize("external", ["uploads", "data"])
+def test_an_external_volume_is_not_copied(swarm, project, external):
     def deploy(web) -> str:
         services = {"db": postgres(16), "web": {**web, "volumes": ["uploads:/uploads"]}}
         write(
@@ -167,16 +237,19 @@ def test_an_external_volume_is_not_copied(swarm, project, external, outcome, cou
     report_content(swarm, "shop_db", DATA, POSTGRES_16)
     mark_stored(swarm)
     swarm.played.answers[VERB] = {}
-    assert outcome in deploy(service(2))
-    assert len(points(swarm)) == len(kept(swarm)) == count
+    assert f"the checkpoint leaves out {external}: it is external" in deploy(hooked(2))
+    assert len(points(swarm)) == len(kept(swarm)) == 1
 
 
-def test_the_plan_says_that_a_removed_stacks_data_gets_none(shop, project):
+def test_the_data_that_a_removed_stack_has_left_gets_one(shop, project):
     run(shop, "stack rm shop")
     write_shop(project, hooked(2))
-    assert "no checkpoint of the stack's data: the stack has no revision to return to" in run(
-        shop, "stack plan"
+    output = run(shop, "deploy")
+    at = re.search(
+        r"checkpoint of shop_data, shop_uploads: `pyswarm stack restore shop --at '(.*?)'`", output
     )
+    plan = shop("stack", "restore", "shop", "--dry-run", "--at", at[1])
+    assert plan.stdout.count("loses the writes after") == 2 and "from a checkpoint" in plan.stdout
 
 
 def test_files_that_fail_are_left_out(shop, project, monkeypatch):
@@ -194,7 +267,9 @@ def test_files_that_fail_are_left_out(shop, project, monkeypatch):
 def test_an_anonymous_volume_is_left_out_under_the_name_that_users_know():
     owner = VolumeOwner(service="shop_web", replica="1", path="/html")
     plan = CheckpointPlan(files=[[Volume(id="v", spec=VolumeSpec(name="dc1337"), owner=owner)]])
-    assert plan.without({"dc1337": "too large"}).summarize().left_out == ("shop_web:/html: too large",)
+    assert plan.without({"dc1337": "too large"}).summarize(is_accepted=False).left_out == (
+        "shop_web:/html: too large",
+    )
 
 
 def test_an_anonymous_volume_on_a_lost_node_is_left_out_under_that_name_too(shop):
@@ -207,7 +282,7 @@ def test_an_anonymous_volume_on_a_lost_node_is_left_out_under_that_name_too(shop
             view.with_only(lost if obj == uploads else obj for obj in view.objects()), "shop"
         )
 
-    checkpoint = shop.objects(plan_without_its_node).summarize()
+    checkpoint = shop.objects(plan_without_its_node).summarize(is_accepted=False)
     assert checkpoint.left_out == ("shop_web:/html: no reachable node has its data",)
     assert checkpoint.volumes == ("shop_data",)
 
@@ -226,11 +301,12 @@ def test_a_deploy_can_be_cancelled_at_its_checkpoint(shop, project, monkeypatch)
     write_shop(project, hooked(2))
     assert "starts with a checkpoint" in run(shop, "deploy -d")
     reserved = shop.wait_for(lambda view: [v for v in view.volumes() if v.is_checkpoint] or None)
+    assert not shop.objects(lambda view: list_expired(view, reserved[0].expires_at)), "a copy may take long"
     assert "is taking its checkpoint" in run(shop, "service update -d --env-add A=1 shop_web", 1)
     run(shop, "stack cancel shop")
     settled(shop, (1, "succeeded"), (2, "failed"))
     assert specs(shop) == before and not points(shop)
-    assert len(shop.objects(lambda view: list_expired(view, reserved[0].expires_at))) == 2
+    assert shop.objects(lambda view: list_expired(view, reserved[0].expires_at)) == reserved
 
 
 def test_retries_of_a_failed_migration_do_not_displace_the_first_checkpoint(shop, project):
