@@ -286,3 +286,29 @@ def test_the_old_task_is_the_writer_again_after_a_failed_update(tmp_path: Path) 
     host.copies.record_acquired(["data"], Task(id="new"))
     host.copies.record_released(["data"], "t")
     assert host.copies.writer("data").task_id == "new"
+
+
+@pytest.mark.parametrize(("users", "time"), [(["redis"], 5.0), (["app", "redis"], None)])
+async def test_a_save_precedes_the_freeze_and_dates_its_own_snapshot(tmp_path: Path, users, time) -> None:
+    class Saving(Worker):
+        async def flush(self, task_id: str) -> float:
+            assert not self.calls
+            return 5.0
+
+    async with VolumeFreezer(tmp_path, lambda name: users, Saving()).hold(
+        {"data": FreezeHooks()}
+    ) as saved_at:
+        assert saved_at == time
+
+
+async def test_a_failed_save_fails_the_snapshot_unless_a_hook_stands_in(tmp_path: Path) -> None:
+    class Failing(Worker):
+        async def flush(self, task_id: str) -> None:
+            raise Invalid("Redis did not save")
+
+    freezer = VolumeFreezer(tmp_path, lambda name: ["redis"], Failing())
+    async with freezer.hold({"data": FreezeHooks(before=["save"])}):
+        pass
+    with pytest.raises(Invalid, match="did not save"):
+        async with freezer.hold({"data": FreezeHooks()}):
+            pass

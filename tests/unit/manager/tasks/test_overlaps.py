@@ -5,7 +5,8 @@ from dataclasses import replace
 import pytest
 
 from manager.services.pauses import explain_pause
-from pyswarm.objects import DatabaseFiles, MountContent, Service, TaskState
+from manager.tasks.overlaps import find_task_obstacle
+from pyswarm.objects import DatabaseFiles, MountContent, Service, Task, TaskState, TaskStatus
 from pyswarm.specs import Mount, with_container
 from tests.unit.manager.tasks.replica_steps import mounted, play, running, write
 
@@ -154,3 +155,8 @@ def test_a_database_in_a_nodes_directory_gets_no_second_writer(stage, found_data
     stage._put(replace(web(stage), spec=with_container(web(stage).spec, mounts=mounts)))
     play(stage, "update web image=hang")
     assert len(started(stage)) == count
+
+
+def test_the_reason_names_the_file_that_the_old_task_holds():
+    new = Task(id="new", status=TaskStatus(found_database=True, held_file="/data/LOCK"))
+    assert "keeps /data/LOCK locked" in find_task_obstacle(new, Task(id="old")).text
