@@ -43,7 +43,8 @@ class Stage(tarfile.TarFile):
     def copy_rest(self, path: str, name: str) -> None:
         """Complete the copy. Nothing may write meanwhile."""
         self._is_frozen = True
-        self.inodes.clear()  # or each file with several links would become a link to the first pass's
+        # Otherwise each file would become a hard link to its entry in the first pass.
+        self.inodes.clear()  # pyright: ignore[reportAttributeAccessIssue]  # the stubs lack it
         tar_files.pack(self, path, name)
         if self._entries[0][0].isreg():
             for journal in _JOURNALS:
