@@ -7,6 +7,9 @@ from pyswarm.errors import Invalid
 from pyswarm.rules.backups import times
 from pyswarm.rules.backups.reference import LATEST, BackupReference
 
+snapshot_option = click.option(
+    "--snapshot", default=LATEST, show_default=True, help="ID of the restore point."
+)
 at_option = click.option(
     "--at",
     metavar="TIME",

@@ -22,7 +22,7 @@ from cli.app import (
     works_locally,
 )
 from cli.backups.rendering import rendering
-from cli.backups.selection import at_option, selected_backup
+from cli.backups.selection import at_option, selected_backup, snapshot_option
 from cli.completers import complete, complete_restorable
 from cli.consent import risk_options, skips_question
 from cli.lazy import Entry, LazyGroup, unsupported_option
@@ -54,6 +54,7 @@ from pyswarm.rules.volumes.volume_owners import answers_to, display_name
 from pyswarm.specs import Driver, VolumeSpec
 from pyswarm.status.wording import COPY_STEPS, MOVE_STEPS
 from pyswarm.transport.meter import TransferMeter
+lazy from cli.commands.volume_files import put_back
 lazy from pyswarm.client import Client
 
 LAYOUT = Layout(
@@ -86,7 +87,11 @@ REPLICA_LAYOUT = LAYOUT.with_columns(*LAYOUT.columns, *REPLICA_COLUMNS)
     entries={
         "extract": Entry(
             "cli.commands.volume_extract:extract",
-            "Copy a file or directory from a volume's backup to this machine",
+            "Copy a file or directory from a volume's restore point to this machine",
+        ),
+        "files": Entry(
+            "cli.commands.volume_files:files",
+            "List the files of a volume's restore point, or those below PATH",
         ),
         "purge": Entry("cli.commands.volume_purge:purge", "Delete restore points for good"),
     },
@@ -468,8 +473,11 @@ async def verify(client: Client, ref: str, snapshot: str, node: str) -> None:
     metavar="VOLUME",
     shell_complete=complete_restorable(),
 )
-@click.option("--snapshot", default=LATEST, show_default=True, help="ID of the restore point.")
+@snapshot_option
 @at_option
+@click.option(
+    "--path", metavar="PATH", help="Put back only this file or directory, while the services keep running."
+)
 @click.option(
     "--from-volume",
     cls=NameOption,
@@ -496,6 +504,7 @@ async def restore(
     ref: str,
     snapshot: str,
     at: str | None,
+    path: str | None,
     from_volume: str | None,
     node: str,
     only: bool,
@@ -507,9 +516,17 @@ async def restore(
     restored data, and the command ends when they serve. The previous content becomes a restore point.
 
     With --from-volume, VOLUME must exist but needs no backups of its own. The other volume is not changed.
+
+    With --path, files get the owners, modes and times that they had. Newer files in a directory stay, and those that
+    are overwritten become a restore point. `pyswarm volume files` lists the paths.
     """
-    if "" in (from_volume, snapshot):
-        raise Invalid("--from-volume and --snapshot cannot be empty")
+    if "" in (from_volume, snapshot, path):
+        raise Invalid("--from-volume, --snapshot and --path cannot be empty")
+    if path is not None:
+        if from_volume or node or detach:
+            raise click.UsageError("--path cannot be combined with --from-volume, --node or --detach")
+        await put_back(client, ref, selected_backup(snapshot, at), path)
+        return
     wanted = replace(BackupReference.parse(selected_backup(snapshot, at)), volume=from_volume or "")
     async with rendering() as render:
         restored = await return_to_point(

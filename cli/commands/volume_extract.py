@@ -1,4 +1,4 @@
-"""`pyswarm volume extract`: gets a file or directory out of a volume's backup."""
+"""`pyswarm volume extract`: gets a file or directory out of a volume's restore point."""
 
 import os
 import sys
@@ -10,66 +10,50 @@ from typing import IO
 import click
 
 from cli import extraction
-from cli.app import current_app, resolves_names
-from cli.backups.selection import at_option, selected_backup
+from cli.app import connected
+from cli.backups.selection import at_option, selected_backup, snapshot_option
 from cli.commands.volume import repository_node_option
-from cli.completers import complete
+from cli.commands.volume_files import choose
+from cli.completers import complete_restorable
 from cli.lazy import GoCommand
 from cli.project import VOLUME, name_argument
-from pyswarm.api.node_commands import ExtractBackup, Extracted
+from pyswarm.api.node_commands import ExtractedFile
 from pyswarm.errors import Conflict, Invalid, NoSuchObject
 from pyswarm.host import durable
-from pyswarm.objects import Volume
-from pyswarm.plumbing.clock import rfc3339
-from pyswarm.remote import node_client
-from pyswarm.rules.backups.reference import LATEST
-from pyswarm.rules.bundles.names import CONTENT, PATH_LABEL
+lazy from pyswarm.client import Client
 
 
 @click.command(cls=GoCommand)
-@name_argument("ref", VOLUME, metavar="VOLUME", shell_complete=complete("volume"))
+@name_argument("ref", VOLUME, metavar="VOLUME", shell_complete=complete_restorable())
 @click.argument("path")
 @click.argument("destination", default=".", metavar="[DEST_PATH|-]")
-@click.option("--snapshot", default=LATEST, show_default=True, help="Backup to read.")
+@snapshot_option
 @at_option
 @repository_node_option
-@resolves_names
-def extract(ref: str, path: str, destination: str, snapshot: str, at: str | None, node: str) -> None:
-    """Copy a file or directory from a volume's backup to this machine. The volume is not changed.
+@connected
+async def extract(
+    client: Client, ref: str, path: str, destination: str, snapshot: str, at: str | None, node: str
+) -> None:
+    """Copy a file or directory from a volume's restore point to this machine. The volume is not changed.
 
     PATH is relative to the volume's root, or to the project directory that it holds, such as ./data. DEST_PATH is a new
     name, or a directory to copy into (default: the current one). Nothing is overwritten. With -, a file's content or a
     directory's tar archive goes to standard output."""
-    backup = selected_backup(snapshot, at)
-    volume = current_app().run(lambda client: client.get(Volume, ref))
-    stored = stored_path(volume, path)
-
-    def download(output: IO[bytes]) -> Extracted:
-        request = ExtractBackup(name=volume.spec.name, path=stored, snapshot=backup)
-        return current_app().run(
-            lambda client: node_client.ask_streaming(client, request, output.write, node=node)
-        )
-
+    point = await choose(client, ref, selected_backup(snapshot, at), node)
     if destination == "-":
-        download(sys.stdout.buffer)
+        await point.extract(path, sys.stdout.buffer.write)
         return
-    inside = PurePosixPath("volume", stored.lstrip("/"))
+    inside = PurePosixPath("volume", point.stored(path).lstrip("/"))
     target = _new_path(destination, PurePosixPath(path).name or ref)
     # The result gets its name only when it is complete.
     with tempfile.TemporaryDirectory(prefix=".pyswarm-extract.", dir=target.parent) as scratch:
         result = Path(scratch, "content")
-        with result.open("w+b") as content:
-            done = download(content)
+        with result.open("w+b") as content:  # noqa: ASYNC230 - nothing else runs on the loop
+            done = await point.extract(path, content.write)
             if done["directory"]:
                 _unpack(content, inside, result := Path(scratch, "directory"))
         _publish(result, target, done)
-    made = f"{rfc3339(done['backup']['time'])[:19]}Z"
-    click.echo(f"Extracted {target} from backup {done['backup']['id'][:8]} of {made}")
-
-
-def stored_path(volume: Volume, path: str) -> str:
-    """Return where the volume stores `path`. A project's directory or file is in a subpath, which containers mount."""
-    return f"{CONTENT}/{path.lstrip('/')}" if PATH_LABEL in volume.spec.labels else path or "/"
+    click.echo(f"Extracted {target} from {point}")
 
 
 def _new_path(destination: str, name: str) -> Path:
@@ -98,7 +82,7 @@ def _unpack(archive: IO[bytes], inside: PurePosixPath, directory: Path) -> None:
         raise Invalid(f"cannot read the archive that the node sent: {error}") from None
 
 
-def _publish(result: Path, target: Path, done: Extracted) -> None:
+def _publish(result: Path, target: Path, done: ExtractedFile) -> None:
     try:
         durable.sync_all(durable.tree(result) if done["directory"] else [result])
     except PermissionError:  # the backup has an entry that even its owner may not read

@@ -107,6 +107,13 @@ def _list_backups(access: Access, view: View, arguments: Arguments) -> bool:
     return access.may("operator", stack_of(volume)) if volume else _volume(access, view, arguments)
 
 
+def _put_back(access: Access, view: View, arguments: Arguments) -> bool:
+    """Without a backup, the client supplies the files, which must not reach a node's directory or a share."""
+    volume = view.by_name(Volume, str(arguments.get("name") or ""))
+    is_external = volume is not None and bool(volume.spec.driver.options)
+    return _volume(access, view, arguments) and (bool(arguments.get("snapshot")) or not is_external)
+
+
 def _new_volume(access: Access, view: View, arguments: Arguments) -> bool:
     """Allow what `_volume` allows, with the labels that the user may set."""
     given = arguments.get("labels", {})
@@ -169,8 +176,13 @@ RULES: Mapping[str, Rule] = {
     "volume.ls": _role_in_any_stack("viewer"),
     "volume.copies": _volumes,
     **dict.fromkeys(("volume.create", "volume.fill"), _new_volume),
-    **dict.fromkeys(("volume.verify", "volume.extract", "volume.progress"), _volume),
-    "volume.backups": _list_backups,
+    **dict.fromkeys(
+        ("volume.verify", "volume.progress", "volume.kept-files", "volume.kept-extract"), _volume
+    ),
+    **dict.fromkeys(
+        ("volume.backups", "volume.extract", "volume.backup-files", "volume.backup-find"), _list_backups
+    ),
+    "volume.put-back": _put_back,
     "volume.rm": _volume,
     "volume.seed": _seed,
     "volume.swap-obstacle": _volume,

@@ -17,6 +17,8 @@ from manager.data.backups.dumps import record_dump
 from manager.data.backups.log_ranges import with_log_source
 from manager.data.backups.scheduler import REPOSITORY_VERBS, with_repository
 from manager.data.backups.verifier import record_manual_verification
+from manager.data.restore_points.inventory import record_reported
+from manager.data.transfers.directories import attach_directories
 from manager.data.transfers.locks import Waiting
 from manager.history.command_events import RECORDED, event_of_demand
 from manager.history.event_stream import Events
@@ -50,6 +52,8 @@ from pyswarm.api.node_commands import (
     LoadImages,
     PrefetchLayers,
     PruneImages,
+    PutBack,
+    PutBackFiles,
     RemoveImages,
     ResolveImage,
     Transfer,
@@ -156,6 +160,8 @@ class AgentStreams:
             first = await self.controller.read(
                 partial(with_repository, command=first, unseal=self.factory.unseal, admin=access.everything)
             )
+        if first.verb == PutBackFiles.verb:
+            await self._check_directory(read(PutBackFiles, first.args).name)
         if first.verb == FetchLog.verb:
             first = await self.controller.read(
                 partial(with_log_source, command=first, unseal=self.factory.unseal)
@@ -185,12 +191,25 @@ class AgentStreams:
                             await record_manual_verification(self.controller, first, reply)
                         if first.verb == DumpDatabase.verb and reply.kind == "result":
                             await record_dump(self.controller, read(DumpDatabase, first.args).task)
+                        if first.verb == PutBackFiles.verb and reply.kind == "result":
+                            await self._record_overwritten(json.loads(reply.text), node_id)
                         if first.verb == Health.verb and reply.kind == "result":
                             reply = await self._mask_health_log(first, reply, peer)
                         yield await self._filter_reply(first, reply, peer)
                         if reply.kind in ("result", "error"):
                             return
             raise Unavailable(f"the connection to node {conversation.node_name} was lost")
+
+    async def _check_directory(self, name: str) -> None:
+        """If the volume stands for a node's directory, raise the node's reason not to write there."""
+        volume, cluster = await self.controller.read(lambda view: (view.by_name(Volume, name), view.settings))
+        if refusal := (await attach_directories(self.broker, cluster, [volume] if volume else [])).get(name):
+            raise refusal
+
+    async def _record_overwritten(self, done: PutBack, node_id: str) -> None:
+        """The node would report the restore point later, but the client needs its id for the undo."""
+        if kept := done["kept"]:
+            await self.controller.submit(partial(record_reported, kept=kept, node_id=node_id))
 
     async def _refuse_hidden_image(self, command: NodeCommand, peer: Peer) -> None:
         """Raise NotFound if the command would describe an image that the user may not view."""

@@ -13,6 +13,7 @@ from node_agent.commands.images.handlers import image_handlers
 from node_agent.commands.machine import MachineCommands
 from node_agent.commands.node import NodeCommands
 from node_agent.commands.paths import PathCommands
+from node_agent.commands.point_files import PointFileCommands
 from node_agent.commands.previews import PreviewCommands
 from node_agent.commands.proxy import ProxyCommands
 from node_agent.commands.reboot import RebootCommands
@@ -77,6 +78,7 @@ def node_commands(
             clock,
         ).handlers(),
         VolumeCommands(storage, moves, worker.removal, worker.tasks, databases).handlers(),
+        PointFileCommands(moves, storage.uses.kept, worker.tasks).handlers(),
         databases.handlers(),
         DatabaseLogCommands(paths.state / "volumes", moves, runtime, worker.tasks, clock).handlers(),
         PreviewCommands(

@@ -13,11 +13,11 @@ from node_agent.task_storage.storage import Storage
 from node_agent.threads import in_thread
 from node_agent.volumes import checkpoints, disk
 from node_agent.volumes.backup import BackupJob, Pace, Retention, backups_of
-from node_agent.volumes.backup_files import BackupFiles
 from node_agent.volumes.copy import TAR
 from node_agent.volumes.freeze import FreezeHooks
 from node_agent.volumes.moves import VolumeMoves
 from node_agent.volumes.peer_transfer import Target
+from node_agent.volumes.point_files.backup_files import BackupFiles
 from node_agent.volumes.store import LocalVolume
 from node_agent.volumes.uses import VolumeUse
 from pyswarm.api import node_commands as ask

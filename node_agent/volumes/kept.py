@@ -17,7 +17,7 @@ from node_agent.volumes.copies import WRITER
 from node_agent.volumes.store import LocalVolume, VolumeStore
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import NotFound
-from pyswarm.host import full_disk
+from pyswarm.host import durable, full_disk
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Finding
 from pyswarm.plumbing.clock import Clock, RandomIds
@@ -109,10 +109,22 @@ class KeptVolumes:
 
     def keep(self, name: str, cause: KeptCause) -> None:
         """Turn an unused volume into a restore point, which frees its name."""
+        kept = self._new_record(name, cause)
+        self.keep_as(name, kept.name, kept.labels, kept.kept_at)
+
+    def keep_overwritten(self, name: str, files: Path) -> LocalVolume:
+        """Turn a directory with copies of some of a volume's files into a restore point."""
+        kept = self._new_record(name, "overwritten")
+        self._store.data(kept.name).parent.mkdir()
+        durable.rename(files, self._store.data(kept.name))
+        return self._store.create(kept)
+
+    def _new_record(self, name: str, cause: KeptCause) -> LocalVolume:
         volume, now = self._store.describe(name), self._clock.now()
         stack, title = volume.stack or stack_of(volume), self._store.origin(name)
         labels = kept_data.kept_labels(name, cause, stack=stack, title=title)
-        self.keep_as(name, kept_data.kept_name(name, now, RandomIds().new_id()), labels, now)
+        new_name = kept_data.kept_name(name, now, RandomIds().new_id())
+        return LocalVolume(name=new_name, labels=labels, created=now, kept_at=now)
 
     def keep_as(self, name: str, new_name: str, labels: Mapping[str, str], at: float) -> None:
         """Like `keep`, as the leader has chosen. On a disk that is too full even for that, the volume gives way."""

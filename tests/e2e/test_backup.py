@@ -122,3 +122,9 @@ def _backups_are_used_elsewhere(swarm: LabCluster, tmp_path: Path) -> None:
     swarm.cli("volume", "extract", "shop_more", "/", str(tmp_path))
     assert (tmp_path / "shop_more/rows").read_text() == "twenty\nthirty\n"
     assert "exists" in swarm.run_cli("volume", "extract", "shop_more", "rows", f"{tmp_path}/shop_more").stderr
+    assert " rows\n" in swarm.cli("volume", "files", "shop_more")
+    rows = swarm.state / "agent/volumes/shop_more/_data/rows"
+    rows.write_text("mistake")
+    undo = swarm.cli("volume", "restore", "--path", "rows", "shop_more").partition("--snapshot ")[2][:8]
+    assert rows.read_text() == "twenty\nthirty\n"
+    assert swarm.cli("volume", "extract", "--snapshot", undo, "shop_more", "rows", "-") == "mistake"

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from node_agent.volumes.backup import BackupJob, VolumeBackups
-from node_agent.volumes.backup_files import BackupFiles
+from node_agent.volumes.point_files.backup_files import BackupFiles
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.restic.repository import Repository, run_restic
 

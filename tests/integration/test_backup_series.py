@@ -12,7 +12,7 @@ import pytest
 
 from manager.data.state_backups import destination
 from node_agent.volumes.backup import BackupJob, VolumeBackups
-from node_agent.volumes.backup_files import BackupFiles
+from node_agent.volumes.point_files.backup_files import BackupFiles
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.host.nodeconfig import SEAL_KEY
 from pyswarm.restic.repository import Repository, run_restic

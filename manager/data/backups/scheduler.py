@@ -34,7 +34,10 @@ from pyswarm.api.node_commands import (
     BackUpVolume,
     BackUpVolumes,
     ExtractBackup,
+    FindInBackups,
+    ListBackupFiles,
     ListBackups,
+    PutBackFiles,
     VerifyBackup,
     read,
 )
@@ -54,7 +57,7 @@ from pyswarm.plumbing.grouping import group_by
 from pyswarm.rules.backups.reference import LATEST, BackupReference
 from pyswarm.rules.data.contents import holds_database
 from pyswarm.rules.volumes.backup_rules import choose_backup
-from pyswarm.rules.volumes.kept_data import find_removed, select_kept
+from pyswarm.rules.volumes.kept_data import find_removed, is_kept, select_kept
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import backup_failure
 
@@ -65,7 +68,15 @@ SLOT_TIMEOUT = 30.0
 LOOKUP_TIMEOUT = 8.0
 """Seconds that a deploy waits to learn whether its new volumes already have backups."""
 
-REPOSITORY_VERBS = (ExtractBackup.verb, ListBackups.verb, VerifyBackup.verb)
+_REPOSITORY_REQUESTS = (
+    ExtractBackup,
+    FindInBackups,
+    ListBackupFiles,
+    ListBackups,
+    PutBackFiles,
+    VerifyBackup,
+)
+REPOSITORY_VERBS = {request.verb: request for request in _REPOSITORY_REQUESTS}
 Unseal = Callable[[bytes], bytes]
 
 
@@ -326,23 +337,34 @@ def with_repository(view: View, command: NodeCommand, unseal: Unseal, *, admin: 
     all_stacks = read(ListBackups, command.args).all_stacks
     if all_stacks and not admin:
         raise PermissionDenied("listing the backups of all stacks requires the admin role")
-    # VerifyBackup's arguments cover those of ListBackups.
-    request = (
-        read(ExtractBackup, command.args)
-        if command.verb == ExtractBackup.verb
-        else read(VerifyBackup, command.args)
-    )
+    request = read(REPOSITORY_VERBS[command.verb], command.args)
     volume = view.by_name(Volume, request.name)
-    if volume is None and command.verb == ListBackups.verb:
+    if volume is None and not isinstance(request, VerifyBackup | PutBackFiles):
         volume = find_removed(select_kept(view.volumes(), request.name))
     if volume is None:
         raise NoSuchObject("volume", request.name)
+    if isinstance(request, PutBackFiles):
+        command = replace(command, node=_require_home(view, volume))
+        if not request.snapshot:
+            return command
     backup = backup_of(view, volume, unseal)
     node = command.node or (volume.node_id if view.is_ready(volume.node_id) else "")
-    by_id = BackupReference.parse(request.snapshot).snapshot != LATEST
+    snapshot = LATEST if isinstance(request, ListBackups | FindInBackups) else request.snapshot
+    by_id = BackupReference.parse(snapshot).snapshot != LATEST
     stack = "" if admin and (all_stacks or by_id) else backup.stack
     request = replace(request.with_repository_of(backup), stack=stack)
     return replace(command, node=node, args=request.arguments())
+
+
+def _require_home(view: View, volume: Volume) -> str:
+    """Return the id of the node whose data is the volume's, and stays so. Raises Conflict."""
+    if volume.move is not None:
+        raise Conflict(
+            f"volume {volume.spec.name} is being moved, restored or copied: wait for that to finish"
+        )
+    if is_kept(volume) or not view.is_ready(volume.node_id):
+        raise Conflict(f"volume {volume.spec.name} has no home node that is ready: restore the whole volume")
+    return volume.node_id
 
 
 async def notes_on_existing_backups(

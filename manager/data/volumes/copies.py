@@ -20,6 +20,7 @@ from pyswarm.objects.volumes import writes_to
 from pyswarm.rules.backups.reference import BackupReference
 from pyswarm.rules.tasks.states import holds_resources
 from pyswarm.rules.volumes.directories import is_writing
+from pyswarm.rules.volumes.kept_data import cause_of
 from pyswarm.rules.volumes.volume_titles import mention_name
 from pyswarm.specs import Mount
 from pyswarm.status.phrases import Phrase, join, phrase
@@ -71,6 +72,8 @@ def obstacle(view: View, source: Volume, target: Volume) -> str:
     """Return why `source` cannot be copied to `target` now, or ""."""
     if source.id == target.id:
         return "they are the same volume"
+    if cause_of(source) == "overwritten":
+        return "it has only some files: put them back with `pyswarm volume restore --path`"
     if target.scattered or target.spec.per_node or target.spec.driver.options:
         return phrase("the data of {} is not stored on a single node", mention_name(target))
     if problem := source_obstacle(view, source):

@@ -13,6 +13,7 @@ from pyswarm.api.node_commands.images import *
 from pyswarm.api.node_commands.migration import *
 from pyswarm.api.node_commands.node import *
 from pyswarm.api.node_commands.paths import *
+from pyswarm.api.node_commands.point_files import *
 from pyswarm.api.node_commands.request import *
 from pyswarm.api.node_commands.upgrades import *
 from pyswarm.api.node_commands.volumes import *

@@ -150,13 +150,16 @@ class VerifyBackup(BackupsRequest[Verified]):
     snapshot: str = "latest"
 
 
-class Extracted(TypedDict):
-    backup: Backup
+class ExtractedFile(TypedDict):
     directory: bool
     mode: int
     """The permission bits."""
     modified: float
     """The Unix time of the last modification."""
+
+
+class Extracted(ExtractedFile):
+    backup: Backup
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

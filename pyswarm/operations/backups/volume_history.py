@@ -124,9 +124,8 @@ async def return_to_point(
             source = await fetch_history(client, wanted.volume)
         except NotFound:  # it may be another cluster's, or long gone
             source = replace(target, volume=None, is_removed=False, points=())
-    point = await _choose(client, source, wanted, node, on_event)
+    point = await locate_point(client, source, wanted, node, on_event)
     if point and isinstance(point.source, Volume | VolumeCopy):
-        _check_place(source, point, node)
         text = f"Restoring {point.id[:8]} of {point.title} ({point.cause}), from {format_moment(point.at)}"
         on_event(Notice(text, "note"))
     match point and point.source:
@@ -167,6 +166,17 @@ async def return_to_point(
     for data in replaced:
         on_event(Notice(data.with_undo(), "note"))
     return volume
+
+
+async def locate_point(
+    client: Client, history: History, wanted: BackupReference, node: str, on_event: OnEvent
+) -> VolumePoint | None:
+    """Return the restore point that is `wanted`, or None if only the destination can have it. Raises Conflict if its
+    node is down."""
+    point = await _choose(client, history, wanted, node, on_event)
+    if point and isinstance(point.source, Volume | VolumeCopy):
+        _check_place(history, point, node)
+    return point
 
 
 async def _choose(

@@ -1,5 +1,7 @@
 """Bundles: the sets of a project's files that deploys ship to the nodes."""
 
+from collections.abc import Mapping
+
 from pyswarm.specs import Mount
 
 CONTENT = "content"
@@ -30,3 +32,12 @@ def exceeded_limit(entries: int, size: int, stored: int = 0) -> str:
 def is_project_mount(mount: Mount) -> bool:
     """Return whether a mount is a bundle or a project path's volume."""
     return mount.type == "bundle" or (mount.type == "volume" and bool(mount.project_path or mount.bundle))
+
+
+def stored_path(labels: Mapping[str, str], path: str) -> str:
+    """Return where a volume with these labels stores `path`. Containers mount only the `CONTENT` of a project's."""
+    return f"{CONTENT}/{path.lstrip('/')}" if PATH_LABEL in labels else path or "/"
+
+
+def shown_path(labels: Mapping[str, str], stored: str) -> str:
+    return stored.removeprefix(CONTENT).lstrip("/") if PATH_LABEL in labels else stored

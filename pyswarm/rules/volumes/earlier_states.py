@@ -119,7 +119,7 @@ def choose_point(
         return find_point(points, wanted.snapshot)
     if wanted.at is None:
         _refuse_to_guess(points, is_unchosen)
-    elif named := [point for point in points if math.floor(point.at) == wanted.at]:
+    elif named := [p for p in points if math.floor(p.at) == wanted.at and p.cause != "overwritten"]:
         return named[0]
     # Replaced data is a state that the volume has left on purpose, so only its own time or id selects it.
     earlier = [point for point in points if wanted.at is None or point.at <= wanted.at]

@@ -12,9 +12,11 @@ from pyswarm.identity.stack_names import stack_labels
 from pyswarm.objects import Node, NodeState, Service, Volume, VolumeBackups
 from pyswarm.rules.volumes.generations import generation_of, has_data
 
-KeptCause = Literal["replaced", "checkpoint", "failover", "removed", "discarded", "moved", "replica"]
+KeptCause = Literal[
+    "replaced", "checkpoint", "failover", "removed", "discarded", "moved", "replica", "overwritten"
+]
 """`discarded` is an anonymous volume whose task has ended. `moved` is what a move has left on the former home node, and
-`replica` is a replica of a removed volume."""
+`replica` is a replica of a removed volume. `overwritten` has only the files that a restore of single files replaced."""
 DUPLICATES: tuple[KeptCause, ...] = ("moved", "replica")
 """The causes of data that another node had too when it was kept."""
 _OF_LIVE_VOLUMES: tuple[KeptCause, ...] = ("replaced", "checkpoint", "failover")
@@ -23,7 +25,7 @@ DAY = 86400.0
 
 
 def lifetime(cause: KeptCause) -> float:
-    return 14 * DAY if cause in ("replaced", "failover") else 7 * DAY
+    return 14 * DAY if cause in ("replaced", "failover", "overwritten") else 7 * DAY
 
 
 def kept_name(name: str, at: float, id: str) -> str:

@@ -55,7 +55,7 @@ KEYS_LEFT_OUT = {
 }
 READING = (
     "ls, ps, inspect, logs, status, why, info, version, events, history, images, stats, top, df, diff, plan, "
-    "config, export, services, backups, deploy-log, extract, save, completion, port-forward, ui"
+    "config, export, services, backups, deploy-log, extract, files, save, completion, port-forward, ui"
 )
 """The last words of the commands that change nothing in the cluster."""
 NEUTRAL_FLAGS = (
@@ -130,6 +130,7 @@ FLAGS_LEFT_OUT = {
         "stack deploy": "bind",
         "stack rollback": "keep-secrets",
         "volume create": "driver opt",
+        "volume restore": "path",
     },
     "the project has no step; tests/unit/deployer/test_steps.py rolls back past one": {
         "stack rollback": "skip-step",

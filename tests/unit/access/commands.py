@@ -94,12 +94,14 @@ _LINES = """
     volume copy -d shop_spare shop_data
     volume create --opt o=password=marked-written new
     volume extract shop_data file
+    volume files shop_data
     volume inspect shop_spare shop_data
     volume ls
     volume move -d shop_spare $worker
     volume prune -f
     volume purge --all -f
     volume restore -d shop_data
+    volume restore --path file shop_data
     volume rm shop_data
     volume update --label-add a=b shop_data
     volume verify shop_spare

@@ -4,10 +4,9 @@ from pathlib import PurePosixPath
 
 import pytest
 
-from cli.commands.volume_extract import stored_path
 from deployer.binds.deployed import content_path
 from pyswarm.objects import Volume
-from pyswarm.rules.bundles.names import PATH_LABEL
+from pyswarm.rules.bundles.names import PATH_LABEL, stored_path
 from pyswarm.specs import VolumeSpec
 
 
@@ -17,9 +16,11 @@ from pyswarm.specs import VolumeSpec
 )
 def test_a_path_is_relative_to_the_project_directory(path, in_project):
     volume = Volume(id="v", spec=VolumeSpec(name="site_bind-data", labels={PATH_LABEL: "./data"}))
-    assert PurePosixPath(stored_path(volume, path)) == PurePosixPath(content_path(in_project, "./data"))
+    assert PurePosixPath(stored_path(volume.spec.labels, path)) == PurePosixPath(
+        content_path(in_project, "./data")
+    )
 
 
 def test_a_path_in_a_named_volume_is_relative_to_its_root():
     volume = Volume(id="v", spec=VolumeSpec(name="data"))
-    assert [stored_path(volume, path) for path in ("a/b", "")] == ["a/b", "/"]
+    assert [stored_path(volume.spec.labels, path) for path in ("a/b", "")] == ["a/b", "/"]

@@ -1,0 +1,1 @@
+"""Lists and reads the single files of restore points."""
