@@ -31,20 +31,43 @@ lazy from pyswarm.client import Client
     metavar="STACK",
     help="Take a copy of this other stack's data instead, by default as it is now.",
 )
+@click.option(
+    "--only",
+    metavar="VOLUME",
+    multiple=True,
+    help="Restore only this volume, even from a copy that is older than the time. Can be repeated.",
+)
+@click.option(
+    "--except",
+    "excluded",
+    metavar="VOLUME",
+    multiple=True,
+    help="Leave this volume as it is. Can be repeated.",
+)
 @click.option("--dry-run", is_flag=True, help="Show the plan without changing anything.")
 @risk_options
 @connected
 async def restore(
-    client: Client, name: str, at: str | None, undo: bool, source: str | None, dry_run: bool
+    client: Client,
+    name: str,
+    at: str | None,
+    undo: bool,
+    source: str | None,
+    only: tuple[str, ...],
+    excluded: tuple[str, ...],
+    dry_run: bool,
 ) -> None:
     """Return a stack's code and data to an earlier time, by default the newest that can be reached.
 
-    `pyswarm stack backups` lists the times. The stack runs until its data is ready, and then pauses for the switch.
-    What it replaces is kept. A removed stack comes back for seven days."""
+    `pyswarm stack backups` lists the times. Without a time, only lost volumes go back, if there are any. The stack runs
+    until its data is ready, and then pauses for the switch. What it replaces is kept. A removed stack comes back for
+    seven days."""
     if at is not None and undo:
         raise click.UsageError("specify either --at or --undo")
     if source is not None and undo:
         raise click.UsageError("specify either --from or --undo")
+    if source is not None and (only or excluded):
+        raise click.UsageError("--from cannot be combined with --only or --except")
     check_name(name)
     until = 0.0 if at is None else parse_time(at)
     if source is not None:
@@ -53,7 +76,9 @@ async def restore(
             client, PlanRefreshRequest(stack=name, source=source, at=until), dry_run=dry_run
         )
         return
-    request = PlanRestoreRequest(stack=name, goal="undo" if undo else "time", at=until)
+    request = PlanRestoreRequest(
+        stack=name, goal="undo" if undo else "time", at=until, only=only, excluded=excluded
+    )
     await plan_and_restore(client, request, dry_run=dry_run)
 
 

@@ -133,6 +133,12 @@ def _seed(access: Access, view: View, arguments: Arguments) -> bool:
     )
 
 
+def _merge(access: Access, view: View, arguments: Arguments) -> bool:
+    """Like `_seed`, but this overwrites files, so only those of a scratch volume."""
+    target = view.by_name(Volume, str(arguments.get("name") or ""))
+    return target is not None and target.is_scratch and _seed(access, view, arguments)
+
+
 def _fetch_log(access: Access, view: View, arguments: Arguments) -> bool:
     """Allow a log into a scratch volume if the user is an operator of both that and the log's volume."""
     scratch = view.by_name(Volume, str(arguments.get("scratch") or ""))
@@ -185,6 +191,7 @@ RULES: Mapping[str, Rule] = {
     "volume.put-back": _put_back,
     "volume.rm": _volume,
     "volume.seed": _seed,
+    "volume.merge": _merge,
     "volume.swap-obstacle": _volume,
     "log.fetch": _fetch_log,
     "volume.prune": _role_in_cluster("operator"),

@@ -211,7 +211,8 @@ def _restore(
     restored = replace(contents.snapshot(tx.view, stack), sources=content.sources, declared=content.declared)
     steps = find_steps(restored.services) & contents.specs_by_name(restored).keys()
     skipped_before = (name for name, origin in plan.origins.items() if name in origin.skipped_steps)
-    skipped = skipped_steps.resolve_names(stack, (*plan.skip, *steps.intersection(skipped_before)), steps)
+    skip = steps if plan.code and plan.code.is_migrated else plan.skip
+    skipped = skipped_steps.resolve_names(stack, (*skip, *steps.intersection(skipped_before)), steps)
     response = skipped_steps.apply(tx, skipped, response)
     revision = StackRevision(
         id="",

@@ -8,14 +8,15 @@ from pathlib import Path
 
 from node_agent.command_exchange import Exchange, Handlers, on
 from node_agent.storage import confined
-from node_agent.storage.tree_copy import copy_into, copy_tree
+from node_agent.storage.tree_copy import add_missing, copy_into, copy_tree, update_tree
+from node_agent.storage.tree_survey import survey_tree
 from node_agent.task.disks import ANSWER_TIME
 from node_agent.task_storage.disks.guard import DiskGuard
 from node_agent.task_storage.disks.inspection import is_on_own_disk
 from node_agent.task_storage.project import record
 from node_agent.threads import in_thread
 from node_agent.volumes import disk
-from node_agent.volumes.copy import TAR, clone_links, digest
+from node_agent.volumes.copy import TAR, clone_links, digest, flush
 from node_agent.volumes.kept import KeptVolumes
 from node_agent.volumes.moves import VolumeMoves
 from node_agent.volumes.programs import output, shell
@@ -49,6 +50,8 @@ class PathCommands:
             **on(ask.CloneVolume, partial(self._sparing_source, self._clone)),
             **on(ask.FindSwapObstacle, lambda request, _: in_thread(self._find_swap_obstacle, request.name)),
             **on(ask.SeedVolume, partial(self._sparing_source, self._seed)),
+            **on(ask.MergeVolume, partial(self._sparing_source, self._merge)),
+            **on(ask.SurveyFiles, self._survey_files),
             **on(ask.FillVolume, self._fill),
             **on(ask.WaiveDisk, self._waive_disk),
         }
@@ -104,7 +107,7 @@ class PathCommands:
         await self._moves.settle(request.name, request.labels)
         return {}
 
-    async def _sparing_source[R: (ask.CloneVolume, ask.SeedVolume)](
+    async def _sparing_source[R: (ask.CloneVolume, ask.SeedVolume, ask.MergeVolume)](
         self, copy: Callable[[R, Exchange], Awaitable[ask.Nothing]], request: R, exchange: Exchange
     ) -> ask.Nothing:
         with self._kept.reading(request.source):
@@ -137,6 +140,26 @@ class PathCommands:
             await unbroken(asyncio.to_thread(_copy_without, data, directory, request.emptied))
         await self._moves.settle(request.name, {})
         return {}
+
+    async def _merge(self, request: ask.MergeVolume, exchange: Exchange) -> ask.Nothing:
+        target = await in_thread(self._moves.data, request.name)
+        if request.source:
+            source = await in_thread(lambda: self._moves.data(request.source).resolve())
+            merge = partial(update_tree if request.updates else add_missing, source, target)
+        else:
+            merge = partial(add_missing, self._moves.root / request.name / "arriving", target, link=True)
+        try:
+            await unbroken(asyncio.to_thread(merge))
+        except OSError as error:
+            raise Invalid(
+                f"cannot copy {error.filename} to volume {request.name}: {error.strerror}"
+            ) from None
+        await self._moves.discard(request.name)
+        await flush(target)
+        return {}
+
+    async def _survey_files(self, request: ask.SurveyFiles, exchange: Exchange) -> ask.SurveyedFiles:
+        return await asyncio.to_thread(lambda: survey_tree(self._moves.data(request.name).resolve()))
 
     async def _fill(self, request: ask.FillVolume, exchange: Exchange) -> ask.Nothing:
         await in_thread(self._require_new, request.name)

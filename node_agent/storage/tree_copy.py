@@ -7,14 +7,17 @@ import posixpath
 import stat
 from collections.abc import Container, Iterable, Iterator
 from contextlib import suppress
+from operator import attrgetter
 from pathlib import Path
-from typing import BinaryIO
+from typing import BinaryIO, override
 
 from node_agent.storage import confined
 
 _CHUNK = 1 << 20
 _FICLONE = 0x40049409
 """See ioctl_ficlone(2)."""
+_TICK = 1.0
+"""Seconds within which a file's times may not tell two writes apart."""
 
 
 def copy_tree(
@@ -47,6 +50,16 @@ def link_tree(source: Path, target: Path) -> None:
     _TreeCopy(source, target, overlay_attributes=True, link=True).run()
 
 
+def add_missing(source: Path, target: Path, *, link: bool = False) -> None:
+    """Like `copy_tree`, or with `link` like `link_tree`, but what the target already has stays as it is."""
+    _TreeMerge(source, target, link=link).run()
+
+
+def update_tree(source: Path, target: Path) -> None:
+    """Bring a copy of `source` up to date, but remove nothing that only the copy has. No container may mount it."""
+    _TreeUpdate(source, target, overlay_attributes=True).run()
+
+
 class _TreeCopy:
     def __init__(
         self,
@@ -74,8 +87,11 @@ class _TreeCopy:
                     if self._only is None or child_name.removeprefix("./") in self._only:
                         self._copy_child(child_name, child, copy)
         # Last, because creating an entry changes its directory's times.
-        for _, original, copy in self._pin_directories(reversed(self._directories)):
+        for _, original, copy in self._pin_directories(reversed(self._list_copied_directories())):
             self._copy_attributes(original, original.stat(), copy)
+
+    def _list_copied_directories(self) -> list[str]:
+        return self._directories
 
     def _pin_directories(self, names: Iterable[str]) -> Iterator[tuple[str, Path, Path]]:
         for name in names:
@@ -133,6 +149,49 @@ class _TreeCopy:
                 with suppress(OSError):
                     os.setxattr(copy, name, os.getxattr(original, name))
         os.utime(copy, ns=(status.st_atime_ns, status.st_mtime_ns))
+
+
+class _TreeMerge(_TreeCopy):
+    def __init__(self, source: Path, target: Path, *, link: bool) -> None:
+        super().__init__(source, target, overlay_attributes=True, link=link)
+        self._shared = {"."}
+        """The directories that the target already had."""
+
+    @override
+    def _list_copied_directories(self) -> list[str]:
+        return [name for name in self._directories if name not in self._shared]
+
+    @override
+    def _copy_child(self, name: str, child: os.DirEntry[str], directory: Path) -> None:
+        if _are_directories(child, directory / child.name):
+            self._directories.append(name)
+            self._shared.add(name)
+        else:
+            super()._copy_child(name, child, directory)
+
+
+class _TreeUpdate(_TreeCopy):
+    @override
+    def _copy_child(self, name: str, child: os.DirEntry[str], directory: Path) -> None:
+        copy = directory / child.name
+        if _are_directories(child, copy):
+            self._directories.append(name)
+            return
+        with suppress(FileNotFoundError):
+            if _is_current(copy.lstat(), child.stat(follow_symlinks=False)):
+                return
+            confined.remove(copy)
+        super()._copy_child(name, child, directory)
+
+
+def _are_directories(original: os.DirEntry[str], copy: Path) -> bool:
+    return original.is_dir(follow_symlinks=False) and copy.is_dir(follow_symlinks=False)
+
+
+def _is_current(copy: os.stat_result, original: os.stat_result) -> bool:
+    """A program can set a file's modification time back, but not its change time."""
+    describe = attrgetter("st_mode", "st_uid", "st_gid", "st_size", "st_mtime_ns")
+    return describe(copy) == describe(original) and original.st_ctime < copy.st_ctime - _TICK
 
 
 def _copy_content(source: BinaryIO, target: BinaryIO, size: int) -> None:

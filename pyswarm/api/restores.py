@@ -6,8 +6,22 @@ from pyswarm.objects import PlanBasis, RestorePointKind
 from pyswarm.plumbing.message import Message, dataclass
 from pyswarm.specs import ServiceSpec
 
-StayingCause = Literal["newest", "not-saved", "unchanged", "unused", "foreign", "bind", "lost"]
-"""`newest`: no copy has all the files that the database refers to. `unchanged`: the undone command left it alone.
+StayingCause = Literal[
+    "older",
+    "excluded",
+    "newest",
+    "database",
+    "unchecked",
+    "not-saved",
+    "unchanged",
+    "unused",
+    "foreign",
+    "bind",
+    "lost",
+]
+"""`older`: it is intact, and its copy is older than the requested time. `excluded`: the request leaves it out.
+`newest`: it still has all the files of that time. `database`: it may hold one, so it cannot take files back.
+`unchecked`: its node has not said whether it does. `unchanged`: the undone command left it alone.
 `unused`: the restored services do not mount it. `foreign`: it is not the stack's. `lost`: it has no copy, and its node
 is down."""
 
@@ -23,6 +37,15 @@ class PlanRestoreRequest(Message):
     """For `time`: the id of the restore point to return to instead."""
     revision: int = 0
     """For `checkpoint`: the revision that ran then, or 0 for the checkpoint before the last deploy."""
+    only: tuple[str, ...] = ()
+    """The volumes to restore, by their full or short names, even from copies that are older than the time."""
+    excluded: tuple[str, ...] = ()
+    """The volumes that stay as they are."""
+
+    @property
+    def is_plain(self) -> bool:
+        """Return whether it names no time."""
+        return self.goal == "time" and not (self.at or self.point)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -37,6 +60,8 @@ class RestoredCode(Message):
     """The id of that revision's `StackDefinition`, or "" if the stack's history supplies it."""
     older_files: tuple[str, ...] = ()
     """See `StackRevision`."""
+    is_migrated: bool = False
+    """Whether the stack has already run this code on this data, so that no migration runs again."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -49,7 +74,7 @@ class RestoredVolume(Message):
     kind: RestorePointKind = "backup"
     snapshot: str = ""
     kept: str = ""
-    """As in `SavedVolume`."""
+    """As in `SavedVolume`. Without either, the volume is emptied."""
     has_database: bool = False
     log_of: str = ""
     """The volume, often this one, whose database's log is replayed from the snapshot up to `at`."""
@@ -61,6 +86,23 @@ class RestoredVolume(Message):
     """The host name of the node that gets the volume, if it has been removed or has lost its node."""
     database: ServiceSpec | None = None
     """If its log is replayed: the name, the image and the mounts of its server."""
+    complete_until: float | None = None
+    """For the files of restored databases that no copy has in full: the files that were added before this time are
+    all in the volume's copies. 0 if there is no such time."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CompletedVolume(Message):
+    """A volume that keeps its files, and gets back those that the restored databases may refer to."""
+
+    name: str
+    title: str = ""
+    at: float = 0.0
+    """The time of those databases."""
+    copies: tuple[RestoredVolume, ...] = ()
+    """Where the missing files come from, newest first."""
+    complete_until: float | None = None
+    """As in `RestoredVolume`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -70,6 +112,8 @@ class StayingData(Message):
     title: str
     """A volume's name as users see it, or a `bind`'s path on the node."""
     cause: StayingCause = "not-saved"
+    copy_at: float = 0.0
+    """For `older`: the time of that copy."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -90,6 +134,9 @@ class RestorePlan(Message):
     basis: PlanBasis | None = None
     is_removal: bool = False
     """As in `RestorePoint`. If the stack's volumes are intact, the plan has no `volumes`."""
+    completed: tuple[CompletedVolume, ...] = ()
+    keeps_code: bool = False
+    """Whether `code` is the present code, because the data that depends on it stays."""
 
     @property
     def stack(self) -> str:
@@ -109,6 +156,8 @@ class DownloadRequest(Message):
     volume: str = ""
     snapshot: str = ""
     scratch: str = ""
+    merges: bool = False
+    """Whether `scratch` already has files, and only gets those that it lacks."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -15,7 +15,7 @@ from pyswarm.plumbing.message import Message, dataclass
 RestorePointKind = Literal["backup", "checkpoint", "replaced"]
 """A `backup` is at a destination. A `checkpoint` is from before a deploy, and has kept volumes or parts of a backup.
 `replaced` is on the nodes, and has the data that a restore, load, upgrade or copy has replaced."""
-OmissionCause = Literal["failed", "not-backed-up", "other-schedule", "bind", "not-copied"]
+OmissionCause = Literal["failed", "not-backed-up", "other-schedule", "bind", "not-copied", "empty"]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -88,8 +88,8 @@ class RestorePoint(Message):
     files: tuple[str, ...] = ()
     """For a removal: the ids of the `DefinitionFile` records with the stack's history and settings."""
     expires_at: float = 0.0
-    """Stored only for a removal, and for a checkpoint without kept volumes. In a listing, it is 0 for a backup, and
-    for data that stays until it is deleted."""
+    """Stored only for a removal, and for a restore point without kept volumes. In a listing, it is 0 for a backup,
+    and for data that stays until it is deleted."""
     place: str = ""
     """Not stored. In a listing: the backup's destination, or the nodes that have the data."""
     keep: str = ""

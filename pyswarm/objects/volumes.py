@@ -71,6 +71,8 @@ class Replacement(Message):
     `manager.data.replacements.deliveries`."""
     basis: PlanBasis | None = None
     """What must not change before the commit. None in a loan, and if 0.10.0 began it."""
+    is_migrated: bool = False
+    """As in `RestoredCode`."""
 
     @property
     def held_services(self) -> tuple[str, ...]:

@@ -1,5 +1,6 @@
 """A stack with PostgreSQL on one node and uploads on another returns to earlier times, code and data together."""
 
+import re
 import signal
 import subprocess
 import time
@@ -105,10 +106,13 @@ def set_up(swarm: LabCluster, directory: Path) -> Site:
 
 def restore_and_undo(site: Site) -> None:
     site.order("b")
+    time.sleep(1)  # the backup's own second would name it
     at = str(time.time())
     site.release("two")
     site.order("c")
 
+    refusal = site.fail("stack", "restore", "shop", "--at", at)
+    at = re.search("--at '(.*?)'", refusal)[1]
     assert "loses the writes after" in site.succeed("stack", "restore", "shop", "--at", at, "--dry-run")
     assert "the data of shop is unchanged" in site.interrupt_restore("preparing", "--at", at)
     assert site.state() == ("two", "abc", "abc")
@@ -138,8 +142,13 @@ def undo_a_delete(site: Site) -> None:
     site.order("d")
     at = str(time.time())
     site.sql("DELETE FROM orders")
+    site.shell("rm /uploads/a", service="app")
     site.order("e")
     site.succeed("stack", "restore", "shop", "--at", at, *ACCEPT)
+    assert site.state() == ("two", "abcd", "abcde")
+    site.succeed("stack", "restore", "shop", "--undo")
+    assert site.state() == ("two", "e", "bcde")
+    site.succeed("stack", "restore", "shop", "--undo")
     assert site.state() == ("two", "abcd", "abcde")
 
 

@@ -3,7 +3,7 @@
 import logging
 from collections.abc import AsyncIterator, Sequence
 from contextlib import suppress
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 from datetime import timedelta, timezone, tzinfo
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
@@ -136,12 +136,13 @@ async def restore(call: Call) -> web.StreamResponse:
 
 
 def _read_request(call: Call, zone: tzinfo) -> PlanRestoreRequest:
-    stack = call.part("name")
+    only, excluded = tuple(call.text("only").split()), tuple(call.text("except").split())
+    request = PlanRestoreRequest(stack=call.part("name"), only=only, excluded=excluded)
     if call.text("undo"):
-        return PlanRestoreRequest(stack=stack, goal="undo")
+        return replace(request, goal="undo")
     if point := call.text("point"):
-        return PlanRestoreRequest(stack=stack, point=point)
-    return PlanRestoreRequest(stack=stack, at=parse_time(call.text("at"), call.clock.now(), zone))
+        return replace(request, point=point)
+    return replace(request, at=parse_time(call.text("at"), call.clock.now(), zone))
 
 
 def _group_refusing(risks: Sequence[Reason]) -> dict[str, list[str]]:

@@ -111,7 +111,7 @@ async function restore(stack, goal) {
     redraw();
   };
   if (!goal.at) plan(goal);
-  const timeField = goal.at && timeForm(goal.at, plan);
+  const form = goalForm(goal, plan);
   const answer = await dialog(
     goal.undo ? `Undo the restore of ${stack}` : `Restore ${stack}`,
     (close, draw) => {
@@ -119,7 +119,7 @@ async function restore(stack, goal) {
       return h(
         "div",
         { class: "stack" },
-        !attempt?.progress && timeField,
+        !attempt?.progress && form,
         attempt && [planSection(stack, attempt, draw), progressSection(attempt)],
         h(
           "div",
@@ -137,16 +137,18 @@ async function restore(stack, goal) {
   if (answer === "undo") await restore(stack, { undo: "true" });
 }
 
-/** Calls `plan({at})` with the submitted time, and `plan(null)` whenever that is edited. */
-function timeForm(value, plan) {
+/** Calls `plan` with the goal as it was submitted, and `plan(null)` whenever that is edited. */
+function goalForm(goal, plan) {
   const onsubmit = (event) => {
     event.preventDefault();
-    plan({ at: new FormData(event.target).get("at") });
+    plan({ ...goal, ...Object.fromEntries(new FormData(event.target)) });
   };
+  const field = (label, attributes, hint) => h("label", { class: "field" }, h("span", {}, label), h("input", { ...attributes, autocomplete: "off", spellcheck: "false" }), h("small", { class: "muted" }, withCode(hint)));
   return h(
     "form",
-    { key: "time", onsubmit, oninput: () => plan(null) },
-    h("label", { class: "field" }, h("span", {}, `Time in ${zone}`), h("input", { name: "at", value, required: true, autocomplete: "off", spellcheck: "false" }), h("small", { class: "muted" }, withCode("Such as `14:32:07`, `yesterday 18:00` or `10 minutes ago`."))),
+    { key: "goal", onsubmit, oninput: () => plan(null) },
+    goal.at && field(`Time in ${zone}`, { name: "at", value: goal.at, required: true }, "Such as `14:32:07`, `yesterday 18:00` or `10 minutes ago`."),
+    h("details", {}, h("summary", {}, "Choose volumes"), field("Only", { name: "only" }, "Names with spaces between them. These go back even to an older copy."), field("Except", { name: "except" }, "These stay as they are.")),
     h("button", { class: "button above", type: "submit" }, "Show plan"),
   );
 }

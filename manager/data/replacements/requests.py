@@ -246,6 +246,11 @@ def _commit(
                 replacement, job_id=job.id, paused=(*replacement.paused, subject.service.id, job.id)
             )
     subject.apply_definition()
+    if request.code and request.code.is_migrated:
+        replacement = replace(replacement, is_migrated=True)
+        # A command that is still due was so for the data that is being replaced.
+        for service in [s for s in tx.view.stack(subject.stack).members(Service) if s.data_replaced_at]:
+            tx.put(replace(service, data_replaced_at=0.0, pre_deploy_job=""))
     volumes = volumes_of_replacement(tx.view, replacement.id)
     if not is_intact(tx.view, replacement, volumes):
         raise Conflict(f"the new specs of {subject.name} do not store each of its volumes on a single node")

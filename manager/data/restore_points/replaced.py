@@ -15,6 +15,7 @@ from pyswarm.identity.stack_names import stack_of
 from pyswarm.identity.workloads import recorded_stack
 from pyswarm.objects import Omission, RestorePoint, SavedVolume, Service, Task, TaskState, Volume
 from pyswarm.rules.volumes.generations import generation_of
+from pyswarm.rules.volumes.kept_data import lifetime
 
 
 def begin_replaced_point(view: View, put: Put, volumes: Sequence[Volume], cause: str, now: float) -> None:
@@ -34,7 +35,11 @@ class ReplacedPoints:
         match change.before, change.after:
             case Volume() as before, Volume() as after:
                 generation = generation_of(after)
-                if generation.id != generation_of(before).id and generation.origin in ("restore", "copy"):
+                is_new = generation.id != generation_of(before).id and generation.origin in (
+                    "restore",
+                    "copy",
+                )
+                if is_new and not (before.replacement and before.replacement.is_migrated):
                     yield "replaced", after.id
                 if before.move and not after.move:
                     yield from self.everything(view)
@@ -69,11 +74,22 @@ def _complete(view: View, point: RestorePoint, plan: Plan, now: float) -> None:
     at = point.meta.created_at or now
     entries = [replace(entry, at=at, kept=_find_kept(view, entry)) for entry in point.volumes]
     # A node keeps nothing of a volume that was empty, new or elsewhere.
-    lacking = (Omission(name=entry.name) for entry in entries if not entry.kept)
-    if kept := tuple(entry for entry in entries if entry.kept):
-        plan.put(replace(point, at=at, volumes=kept, omitted=(*point.omitted, *lacking), is_pending=False))
+    lacking = [_describe_lack(view, entry) for entry in entries if not entry.kept]
+    kept = tuple(entry for entry in entries if entry.kept)
+    if kept or any(omission.cause == "empty" for omission in lacking):
+        omitted, expires_at = (*point.omitted, *lacking), 0.0 if kept else at + lifetime("replaced")
+        plan.put(
+            replace(point, at=at, volumes=kept, omitted=omitted, expires_at=expires_at, is_pending=False)
+        )
     else:
         plan.delete(point)
+
+
+def _describe_lack(view: View, entry: SavedVolume) -> Omission:
+    volume = view.by_name(Volume, entry.name)
+    is_swapped = volume and volume.node_id == entry.node_id and generation_of(volume).id != entry.generation
+    # A volume in which a task had found a database was not empty: its node had lost the data.
+    return Omission(name=entry.name, cause="empty" if is_swapped and not entry.has_database else "failed")
 
 
 def _find_kept(view: View, entry: SavedVolume) -> str:

@@ -26,6 +26,7 @@ from pyswarm.api.node_commands import (
     ListBackups,
     MakeSpace,
     MeasureVolume,
+    MergeVolume,
     NodeRequest,
     ReceiveVolume,
     RemoveVolume,
@@ -264,14 +265,20 @@ class Copy:
 
 
 async def download_backup(
-    broker: LogBroker, node_id: str, scratch: str, backup: BackUpVolume, backup_id: str
+    broker: LogBroker,
+    node_id: str,
+    scratch: str,
+    backup: BackUpVolume,
+    backup_id: str,
+    *,
+    merges: bool = False,
 ) -> str:
     """Fill a scratch volume with a backup that the command `backup` made, and return its series.
 
-    The node does not download it again for a repeated request."""
+    The node does not download it again for a repeated request. For `merges`, see `DownloadRequest`."""
     request = RestoreVolume(name=scratch, source=backup.name, snapshot=backup_id, number=backup_id)
     restored = await ask_node(broker, node_id, request.with_repository_of(backup))
-    await ask_node(broker, node_id, SettleVolume(name=scratch))
+    await ask_node(broker, node_id, MergeVolume(name=scratch) if merges else SettleVolume(name=scratch))
     return restored["series"]
 
 

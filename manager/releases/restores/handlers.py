@@ -25,14 +25,17 @@ from manager.releases.restores.images import fetch_images
 from manager.releases.restores.restore_plans import list_unsettled, plan_restore
 from manager.releases.supervisor import RevisionSupervisor
 from pyswarm.api import (
+    CompletedVolume,
     DownloadProgress,
     DownloadRequest,
     PlanRestoreRequest,
     RestoredCode,
     RestorePlan,
     RestorePointsRequest,
+    StayingCause,
+    StayingData,
 )
-from pyswarm.api.node_commands import BackUpVolume, TransferProgress
+from pyswarm.api.node_commands import BackUpVolume, SurveyFiles, TransferProgress
 from pyswarm.errors import Invalid, NoSuchObject, PermissionDenied, PyswarmError, reworded
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Volume
@@ -42,6 +45,7 @@ from pyswarm.status.phrases import join, phrase
 from pyswarm.transport.rpc import Peer
 
 PROGRESS_PERIOD = 1.0
+CLOCK_SKEW = 2.0
 RENAME_WAIT = 60.0
 """Seconds for which a plan waits until the nodes have turned removed volumes into restore points."""
 
@@ -74,14 +78,37 @@ class RestoreService:
             plan = plan_restore(tx, self.factory, access, request, listing)
             access.authorize(tx.view, tx.changes)
             tx.undo()
-            names = (volume.name for volume in plan.volumes)
+            names = (volume.name for volume in (*plan.volumes, *plan.completed))
             return replace(plan, basis=read_basis(tx.view, request.stack, names, access.sees))
 
         try:
             plan = await when_free(self.controller, self.clock, partial(dry_run, try_out))
         except PyswarmError as error:
             raise reworded(error, join("\n", (phrase("{}", error), *listing.warnings))) from None
-        return replace(plan, images=tuple(sorted(await self._fetch_images(plan.code, peer, dry_run=True))))
+        plan = replace(plan, images=tuple(sorted(await self._fetch_images(plan.code, peer, dry_run=True))))
+        for files in plan.completed:
+            if cause := await self._find_cause_to_stay(files, request):
+                others = tuple(other for other in plan.completed if other.name != files.name)
+                staying = (*plan.staying, StayingData(title=files.title, cause=cause))
+                plan = replace(plan, completed=others, staying=staying)
+        return plan
+
+    async def _find_cause_to_stay(
+        self, files: CompletedVolume, request: PlanRestoreRequest
+    ) -> StayingCause | None:
+        """Ask the volume's node whether it can take files back, and may lack any."""
+        volume = await self.controller.read(lambda view: view.by_name(Volume, files.name))
+        try:
+            survey = await ask_node(
+                self.broker, volume.node_id if volume else "", SurveyFiles(name=files.name)
+            )
+        except PyswarmError:  # as on a node of 0.10.0, which must not keep a database from coming back
+            return "unchecked"
+        if survey["has_database"]:
+            return "database"
+        # On a database that still serves, the app may delete more files until the switch.
+        has_all = request.is_plain and survey["changed_at"] < files.at - CLOCK_SKEW
+        return "newest" if has_all else None
 
     async def download(self, request: DownloadRequest, peer: Peer) -> AsyncGenerator[DownloadProgress]:
         stack = request.code.stack
@@ -90,7 +117,7 @@ class RestoreService:
             await self._fetch_images(request.code, peer, dry_run=False)
             return
         backup, scratch = await self.controller.submit(partial(dry_run, partial(self._locate, request, peer)))
-        filling = self._fill(scratch, backup, request.snapshot)
+        filling = self._fill(scratch, backup, request)
         async with aclosing(follow_filling(self.broker, filling, [scratch])) as reports:
             async for progress in reports:
                 yield progress
@@ -113,9 +140,16 @@ class RestoreService:
                 source = find_backed_up_volume(view, stack, entry)  # its backups may have ended since
         return backup_of(view, source, self.factory.unseal), scratch
 
-    async def _fill(self, scratch: Volume, backup: BackUpVolume, snapshot: str) -> None:
+    async def _fill(self, scratch: Volume, backup: BackUpVolume, request: DownloadRequest) -> None:
         async with self.locks.read(backup.to):
-            await download_backup(self.broker, scratch.node_id, scratch.spec.name, backup, snapshot)
+            await download_backup(
+                self.broker,
+                scratch.node_id,
+                scratch.spec.name,
+                backup,
+                request.snapshot,
+                merges=request.merges,
+            )
 
     async def _fetch_images(self, code: RestoredCode, peer: Peer, *, dry_run: bool) -> set[str]:
         """Bring back the images that no node or registry has, and return them. Raises Invalid if one has no backup."""

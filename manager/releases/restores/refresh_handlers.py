@@ -77,7 +77,9 @@ class RefreshService:
         self, request: PlanRefreshRequest, listing: RestorePointsResponse, peer: Peer, tx: Transaction
     ) -> RestorePlan:
         asked = PlanRestoreRequest(stack=request.source, at=request.at)
-        return plan_restore(tx, self.factory, self.permissions.begin(tx, peer), asked, listing)
+        return plan_restore(
+            tx, self.factory, self.permissions.begin(tx, peer), asked, listing, takes_all=True
+        )
 
     async def copy(self, request: CopyVolumesRequest, peer: Peer) -> AsyncGenerator[DownloadProgress]:
         def locate(view: View) -> list[_Pair]:

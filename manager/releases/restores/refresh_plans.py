@@ -85,6 +85,9 @@ def _list_used(view: View, stack: str) -> dict[str, Volume]:
 
 def _pair(view: View, volume: Volume, partner: Volume, past: RestorePlan | None) -> RefreshedVolume:
     saved = {source.name: source for source in past.volumes} if past else {}
+    for files in past.completed if past else ():
+        if (newest := files.copies[0]).at >= files.at:
+            saved[files.name] = replace(newest, title=files.title)
     # What a restore would leave as it is comes from the live volume.
     source = saved.get(partner.spec.name) or RestoredVolume(
         name=partner.spec.name, title=display_name(partner)

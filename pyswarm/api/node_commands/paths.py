@@ -103,6 +103,33 @@ class SeedVolume(NodeRequest[Nothing]):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class MergeVolume(NodeRequest[Nothing]):
+    """Add the files that a replacement's scratch volume lacks, with their owners."""
+
+    verb = "volume.merge"
+    name: str
+    source: str = ""
+    """The volume that has them, or "" for the backup that `RestoreVolume` has downloaded next to the scratch volume."""
+    updates: bool = False
+    """Also replace the files that differ from the source's."""
+
+
+class SurveyedFiles(TypedDict):
+    has_database: bool
+    """Whether a file's name, or a lock on one, suggests a database of any kind."""
+    changed_at: float
+    """When a directory last changed. No file has been deleted since."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SurveyFiles(NodeRequest[SurveyedFiles]):
+    """Find out whether `MergeVolume` is safe for a volume's files, and whether it is needed."""
+
+    verb = "volume.survey-files"
+    name: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class FillVolume(NodeRequest[Nothing]):
     """Create a volume from the tar archive that follows. Unlike `LoadVolume`, this never replaces a volume."""
 

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from datetime import tzinfo
 
 from pyswarm.api import (
+    CompletedVolume,
     LogRange,
     RestoredVolume,
     RestorePlan,
@@ -28,7 +29,10 @@ _ORIGINS = {
     "log": "PostgreSQL's log",
 }
 _STAYING: Mapping[StayingCause, str] = {
-    "newest": "the database may refer to files that are newer than its last backup",
+    "excluded": "you have left it out",
+    "newest": "none of its files has been deleted since that time",
+    "database": "it may hold a database, which old files could damage, so its deleted files do not come back",
+    "unchecked": "its node did not say whether it holds a database, so its deleted files do not come back",
     "not-saved": "it has no backup from that time",
     "unchanged": "it was not replaced",
     "unused": "the restored services do not use it",
@@ -60,7 +64,8 @@ def describe_plan(plan: RestorePlan, asked_at: float, now: float, zone: tzinfo |
         rows=[
             ("Code", describe_code(plan)),
             *((source.title, describe_source(plan, source, zone)) for source in plan.volumes),
-            *((data.title, describe_staying(data)) for data in plan.staying),
+            *((files.title, describe_completed(files, zone)) for files in plan.completed),
+            *((data.title, describe_staying(data, zone)) for data in plan.staying),
             *((human.image(image), "comes back from the backup destination") for image in plan.images),
         ],
         pause=pause if plan.paused else None,
@@ -81,7 +86,8 @@ def describe_origin(plan: RestorePlan) -> str:
 
 
 def describe_code(plan: RestorePlan) -> str:
-    changes = "; ".join(plan.changes) or "as it is now"
+    unchanged = "stays as it is, like the data that it needs" if plan.keeps_code else "as it is now"
+    changes = "; ".join(plan.changes) or unchanged
     return f"revision {plan.code.revision}: {changes}"
 
 
@@ -90,14 +96,35 @@ def describe_source(plan: RestorePlan, source: RestoredVolume, zone: tzinfo | No
     text = f"loses the writes after {format_time(source.at, zone)}, from {origin}"
     if plan.is_removal:
         text = "comes back as it was removed"
+    if not (source.kept or source.snapshot):
+        text = "is emptied, as it was then"
     if source.has_database and int(source.at) < int(plan.at):
         text += ", since no log reaches later"
     if source.is_too_old:
         text += "; it is older than the database"
+    text += _describe_gap(source.complete_until, plan.at, zone)
     return f"{text}; goes to node {source.new_node}" if source.new_node else text
 
 
-def describe_staying(data: StayingData) -> str:
+def describe_completed(files: CompletedVolume, zone: tzinfo | None = None) -> str:
+    copies = " and ".join(f"{_ORIGINS[copy.kind]} of {format_time(copy.at, zone)}" for copy in files.copies)
+    gap = _describe_gap(files.complete_until, files.at, zone)
+    return f"keeps its files, and gets back the deleted ones from {copies}{gap}"
+
+
+def _describe_gap(start: float | None, end: float, zone: tzinfo | None) -> str:
+    if start is None:
+        return ""
+    span = f"between {format_time(start, zone)} and" if start else "before"
+    return f"; no backup has the files that were added {span} {format_time(end, zone)} and are gone"
+
+
+def describe_staying(data: StayingData, zone: tzinfo | None = None) -> str:
+    if data.cause == "older":
+        time = format_time(data.copy_at, zone)
+        return (
+            f"stays as it is: it is intact, and its copy of {time} is older; `--only` takes it back to that"
+        )
     return f"stays as it is: {_STAYING[data.cause]}"
 
 

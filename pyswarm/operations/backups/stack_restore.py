@@ -1,11 +1,19 @@
 """Returns a stack's code and data to an earlier time: `plan_restore` says how, and `restore_stack` does that."""
 
-from collections.abc import Sequence
-from contextlib import aclosing
+from collections.abc import AsyncGenerator, Sequence
+from contextlib import aclosing, asynccontextmanager
+from dataclasses import replace
 from functools import partial
 
-from pyswarm.api import DownloadRequest, PlanRestoreRequest, RestoredVolume, RestorePlan, RollbackStackRequest
-from pyswarm.api.node_commands import FetchedLog, FetchLog, SeedVolume
+from pyswarm.api import (
+    CompletedVolume,
+    DownloadRequest,
+    PlanRestoreRequest,
+    RestoredVolume,
+    RestorePlan,
+    RollbackStackRequest,
+)
+from pyswarm.api.node_commands import FetchedLog, FetchLog, MergeVolume, SeedVolume
 from pyswarm.docker import human
 from pyswarm.identity.stack_names import stack_filter
 from pyswarm.objects import Reason, Volume
@@ -58,13 +66,14 @@ async def restore_stack(client: Client, plan: RestorePlan, on_event: OnEvent = i
             client, plan.stack, await client.services([stack_filter(plan.stack)]), on_event
         )
         return Replaced((), "")
-    replacement = await _describe_replacement(client, plan)
-    return await replace_data(client, replacement, Filling(client, plan, on_event).run, on_event)
+    filling = Filling(client, plan, on_event)
+    replacement = replace(await _describe_replacement(client, plan), catch_up=filling.catch_up)
+    return await replace_data(client, replacement, filling.run, on_event)
 
 
 async def _describe_replacement(client: Client, plan: RestorePlan) -> ReplacementPlan:
     services = [s for s in await client.services([stack_filter(plan.stack)]) if s.spec.name in plan.paused]
-    restored = {source.name for source in plan.volumes}
+    restored = {volume.name for volume in (*plan.volumes, *plan.completed)}
     return ReplacementPlan(
         subject=plan.stack,
         volumes=sorted(restored),
@@ -93,8 +102,31 @@ class Filling:
         plan = self._plan
         logs = (self._fetch_log(source, scratch) for source in plan.volumes if source.database)
         fills = (self._fill(source, scratch) for source in plan.volumes)
-        await run_all([self.download_images(), *fills, *logs])
+        merges = (self._complete(files, scratch) for files in plan.completed)
+        await run_all([self.download_images(), *fills, *merges, *logs])
         await run_all(self._replay(s, s.database, scratch) for s in plan.volumes if s.database)
+        await self.catch_up(scratch)  # so that little is left for the stop
+
+    async def catch_up(self, scratch: Scratch) -> None:
+        """Copy what the services have written since to the volumes that keep their files."""
+        names = (files.name for files in self._plan.completed)
+        await run_all(self._merge(scratch, name, name, updates=True) for name in names)
+
+    async def _merge(self, scratch: Scratch, name: str, source: str, *, updates: bool = False) -> None:
+        request = MergeVolume(name=scratch.names[name], source=source, updates=updates)
+        work = partial(node_client.ask, self._client, request, node=scratch.node_ids[name])
+        await outlast_outages(self._client, work, ignore)
+
+    async def _complete(self, files: CompletedVolume, scratch: Scratch) -> None:
+        """Copy the present files, so that the volume's old data stays exactly as it was, and add the missing ones."""
+        self._on_event(StepBegun(Step.COPYING, subject=files.title))
+        await self._seed(scratch, files.name, files.name)
+        for copy in files.copies:
+            if copy.kept:
+                async with self._reading(copy.kept, scratch.node_ids[files.name]):
+                    await self._merge(scratch, files.name, copy.kept)
+            else:
+                await self._download_backup(copy, scratch, merges=True)
 
     async def download_images(self) -> None:
         if self._plan.images:
@@ -120,29 +152,41 @@ class Filling:
         )
 
     async def _fill(self, source: RestoredVolume, scratch: Scratch) -> None:
-        name = scratch.names[source.name]
+        name, node_id = source.name, scratch.node_ids[source.name]
         if source.kept:
-            await self._copy_kept(source, name, scratch.node_ids[source.name])
+            self._on_event(StepBegun(Step.COPYING, subject=source.title))
+            async with self._reading(source.kept, node_id):
+                await self._seed(scratch, name, source.kept)
+        elif source.snapshot:
+            await self._download_backup(source, scratch)
         else:
-            await self._download(
-                DownloadRequest(
-                    code=self._plan.code, volume=source.name, snapshot=source.snapshot, scratch=name
-                )
-            )
+            request = SeedVolume(name=scratch.names[name], source=name, emptied=("/",))
+            await node_client.ask(self._client, request, node=node_id)
 
-    async def _copy_kept(self, source: RestoredVolume, scratch_name: str, node_id: str) -> None:
-        """Copy a kept volume, which stays as it is, so that its moment can be restored again."""
+    @asynccontextmanager
+    async def _reading(self, name: str, node_id: str) -> AsyncGenerator[None]:
+        """Bring a kept volume to this node for a copy. It stays as it is, so that its time can be restored again."""
         client = self._client
-        self._on_event(StepBegun(Step.COPYING, subject=source.title))
-        kept = await client.get(Volume, source.kept)
+        kept = await client.get(Volume, name)
         if kept.node_id != node_id:
             await arrived(client, await client.move(kept, node_id))
-        copies = await copies_of(client, [source.kept], must_answer=node_id)
-        size = max((copy.size or 0 for copy in copies), default=0)
-        await node_client.ask(
-            client, SeedVolume(name=scratch_name, source=source.kept, size=size), node=node_id
-        )
+        yield
         await client.get(Volume, kept.id)  # if it has expired meanwhile, the copy may lack files
+
+    async def _seed(self, scratch: Scratch, name: str, source: str) -> None:
+        node_id = scratch.node_ids[name]
+        copies = await copies_of(self._client, [source], must_answer=node_id)
+        size = max((copy.size or 0 for copy in copies), default=0)
+        request = SeedVolume(name=scratch.names[name], source=source, size=size)
+        await node_client.ask(self._client, request, node=node_id)
+
+    async def _download_backup(
+        self, source: RestoredVolume, scratch: Scratch, *, merges: bool = False
+    ) -> None:
+        request = DownloadRequest(
+            code=self._plan.code, volume=source.name, snapshot=source.snapshot, merges=merges
+        )
+        await self._download(replace(request, scratch=scratch.names[source.name]))
 
     async def _download(self, request: DownloadRequest) -> None:
         work = partial(self._follow_download, request)

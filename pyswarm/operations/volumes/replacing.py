@@ -56,6 +56,8 @@ class ReplacementPlan:
     """The command that undoes it where `stack restore --undo` cannot, if that is not `volume copy`."""
     fills_first: bool = False
     """Whether the new data is made while the services still run. Its jobs cannot mount `volumes` then."""
+    catch_up: Fill | None = None
+    """With `fills_first`: adds the last writes to the new data, once the services have stopped."""
     was_serving: bool = True
     """Whether to wait, after a failure, until the services serve on their old data."""
     awaits_start: bool = True
@@ -304,6 +306,8 @@ class _Replacement:
             await self._client.wait_for_change(("type", "volume"))
         if not self._replacement.fills_first:
             await fill(scratch)
+        elif self._replacement.catch_up:
+            await self._replacement.catch_up(scratch)
 
     async def _read_volumes(self) -> list[Volume]:
         async def read() -> list[Volume]:

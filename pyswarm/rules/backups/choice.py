@@ -1,17 +1,16 @@
-"""Chooses the time to which a stack returns, and the data that each volume gets for it. Does no I/O.
+"""Chooses the time to which a stack returns. Does no I/O. `pyswarm.rules.backups.sources` chooses the data for it.
 
 Times are compared in whole seconds where a user may have copied one from a listing."""
 
 import math
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC
 
-from pyswarm.api import LogRange, PlanRestoreRequest, RestoredVolume
+from pyswarm.api import LogRange, PlanRestoreRequest
 from pyswarm.errors import Conflict, NotFound
 from pyswarm.objects import RestorePoint, SavedVolume, StackRevision
 from pyswarm.rules.backups.times import format_time
-from pyswarm.rules.data.contents import holds_database
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -32,7 +31,7 @@ class Past:
 
     def saved_volumes(self) -> dict[str, SavedVolume]:
         """Return the newest entry of each volume that some restore point has, by its name."""
-        return {volume.name: volume for point in self.restore_points for volume in _list_saved(point)}
+        return {volume.name: volume for point in self.restore_points for volume in list_saved(point)}
 
     def without_stand_ins(self) -> Past:
         """Return the past without the data of new volumes that stand in for lost ones, and may be empty.
@@ -61,7 +60,7 @@ class Past:
         )
 
 
-def _list_saved(point: RestorePoint) -> list[SavedVolume]:
+def list_saved(point: RestorePoint) -> list[SavedVolume]:
     """Leave out the volumes that a removal has left in place, or whose data is gone."""
     return [volume for volume in point.volumes if volume.kept or not point.is_removal]
 
@@ -87,22 +86,6 @@ class Goal:
     @property
     def is_undo(self) -> bool:
         return self.point is not None and self.point.kind == "replaced"
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Candidate:
-    """A volume that the restored services mount, as it is now."""
-
-    name: str
-    has_database: bool = False
-    has_data: bool = True
-    """Whether it is on a node that is up, so that it can stay as it is."""
-    replaced_at: Sequence[float] = ()
-    """As in `Volume`."""
-    began_at: float = 0.0
-    """When it was created, or last started empty. It has none of the files from before."""
-    companions: Collection[str] = ()
-    """The other volumes that its database's server writes to."""
 
 
 def choose_goal(past: Past, request: PlanRestoreRequest) -> Goal:
@@ -210,128 +193,3 @@ def _list_goals(past: Past, at: float) -> list[Goal]:
 
 def _not_found(past: Past, problem: str) -> NotFound:
     return NotFound(f"stack {past.stack} {problem}: see `pyswarm stack backups {past.stack}`")
-
-
-def choose_sources(
-    past: Past, goal: Goal, candidates: Sequence[Candidate], *, has_other_database: bool = False
-) -> list[RestoredVolume]:
-    """Return the data for the volumes that do not stay as they are, sorted by name.
-
-    `has_other_database` says that the stack also has a database which no restore changes."""
-    if goal.point and goal.point.is_removal:
-        return [_source(goal.point, volume) for volume in _list_saved(goal.point)]
-    if goal.is_undo:
-        return _choose_replaced(past, goal, candidates, has_other_database)
-    saved = past.saved_volumes()
-    databases = [c for c in candidates if saved.get(c.name, c).has_database]
-    chosen: dict[str, RestoredVolume] = {}
-    for database in databases:
-        if database.name not in chosen:
-            chosen |= {source.name: source for source in _choose_database(past, goal, database)}
-    stays = has_other_database or any(database.name not in chosen for database in databases)
-    # SQLite is restored like files, but refers to others as any database does.
-    exact = (v for v in goal.point.volumes if holds_database(v.contents)) if goal.point else ()
-    since = max((source.at for source in (*chosen.values(), *exact)), default=0.0)
-    for files in candidates:
-        if (
-            files.name not in chosen
-            and files not in databases
-            and (source := _choose_files(past, goal, files, since))
-        ):
-            chosen[files.name] = replace(source, is_too_old=source.is_too_old or stays)
-    return [chosen[name] for name in sorted(chosen)]
-
-
-def _choose_replaced(
-    past: Past, goal: Goal, candidates: Sequence[Candidate], has_other_database: bool
-) -> list[RestoredVolume]:
-    """Return what the undone command has replaced, and for its database the files that have gone back since.
-
-    A database that stays may refer to later files."""
-    stays = has_other_database or any(c.has_database and not _in_goal(goal, c.name) for c in candidates)
-    # A database's companions, such as tablespaces, are not files that another database refers to.
-    parts = {name for c in candidates if c.has_database for name in (c.name, *c.companions)}
-    has_database = any(_in_goal(goal, name) for name in parts)
-    omitted = {omission.name for omission in goal.point.omitted} if goal.point else ()
-
-    def choose(candidate: Candidate) -> RestoredVolume | None:
-        name = candidate.name
-        if source := _in_goal(goal, name):
-            return replace(source, is_too_old=stays and name not in parts)
-        went_back = max(candidate.replaced_at, default=0.0) > goal.at and name not in (*parts, *omitted)
-        return _choose_files(past, goal, candidate, goal.at) if has_database and went_back else None
-
-    return list(filter(None, map(choose, sorted(candidates, key=lambda candidate: candidate.name))))
-
-
-def _choose_database(past: Past, goal: Goal, database: Candidate) -> list[RestoredVolume]:
-    """Return a database's latest state up to the goal, if there is one, for each volume that its server writes to."""
-    name = database.name
-    copies = [copy for copy in _list_copies(past, name) if copy.at <= goal.at and copy.kind != "replaced"]
-    copy = _in_goal(goal, name) or next(reversed(copies), None)
-    spans = [span for span in past.ranges if span.volume == name and span.start <= goal.at]
-    span = max(spans, key=lambda span: (min(goal.at, span.end), span.start), default=None)
-    if span is None or (copy and copy.at >= min(goal.at, span.end)):
-        return [copy, *_list_companions(past, database, copy.at)] if copy else []
-    until = min(goal.at, span.end)
-    base = [base for base in span.bases if base.at <= until][-1]
-    own = RestoredVolume(name=name, snapshot=base.snapshot, has_database=True)
-    return [
-        replace(part, at=until, log_of=name) for part in (own, *_list_companions(past, database, base.at))
-    ]
-
-
-def _list_companions(past: Past, database: Candidate, at: float) -> Iterator[RestoredVolume]:
-    """Yield the data that was frozen together with the database's, such as a tablespace."""
-    for name in sorted(database.companions):
-        yield from [copy for copy in _list_copies(past, name) if copy.at == at][:1]
-
-
-def _choose_files(past: Past, goal: Goal, files: Candidate, since: float) -> RestoredVolume | None:
-    """Return the data for a volume without a database, or None if it stays as it is.
-
-    The restored databases may refer to any file from up to the time `since`."""
-    if exact := _in_goal(goal, files.name):
-        # A recorded restore point took its files after its databases. The backups of earlier releases had no order.
-        is_recorded = goal.point is not None and bool(goal.point.definition)
-        return replace(exact, is_too_old=exact.at < since and not is_recorded)
-    copies = list(_list_copies(past, files.name))
-    lineage = past if 0 < files.began_at <= goal.at else past.without_stand_ins()
-    later = next((c for c in _list_copies(lineage, files.name) if c.at >= goal.at), None)
-    earlier = next((c for c in reversed(copies) if c.at < goal.at and c.kind != "replaced"), None)
-    if earlier and earlier.at >= since:
-        return earlier
-    until = later.at if later else math.inf
-    if earlier and goal.at < files.began_at < until:
-        return replace(earlier, is_too_old=True)
-    if later:
-        # A restore or failover in between has taken the files back, perhaps to before the database's time.
-        return replace(later, is_too_old=any(goal.at < time < until for time in files.replaced_at))
-    if earlier and not files.has_data:
-        return replace(earlier, is_too_old=True)
-    return None
-
-
-def _in_goal(goal: Goal, name: str) -> RestoredVolume | None:
-    if (point := goal.point) is None:
-        return None
-    return next((_source(point, volume) for volume in point.volumes if volume.name == name), None)
-
-
-def _list_copies(past: Past, name: str) -> Iterator[RestoredVolume]:
-    """Yield the volume's data in each restore point that has it within reach, oldest first."""
-    for point in past.restore_points:
-        for volume in _list_saved(point):
-            if volume.name == name and volume.kept not in past.unreachable:
-                yield _source(point, volume)
-
-
-def _source(point: RestorePoint, volume: SavedVolume) -> RestoredVolume:
-    return RestoredVolume(
-        name=volume.name,
-        at=volume.at,
-        kind=point.kind,
-        snapshot=volume.snapshot,
-        kept=volume.kept,
-        has_database=volume.has_database,
-    )

@@ -9,6 +9,7 @@ _CAUSES: Mapping[OmissionCause, str] = {
     "not-backed-up": "has no backups",
     "other-schedule": "has another schedule",
     "bind": "a node's own directory",
+    "empty": "was empty",
 }
 
 

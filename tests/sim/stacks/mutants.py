@@ -51,7 +51,7 @@ from pyswarm.diagnosis import backup_protection
 from pyswarm.docker import container_state
 from pyswarm.objects import Node, Preview, Replacement
 from pyswarm.operations.volumes.copies import arrived
-from pyswarm.rules.backups import choice
+from pyswarm.rules.backups import sources
 from pyswarm.rules.services import jobs
 from pyswarm.rules.services.canary import versions
 from pyswarm.rules.services.convergence import progress
@@ -620,9 +620,9 @@ RECOVERY_MUTANTS = {
         History(("named volume", "pre_deploy"), (Step(deploy),)),
     ),
     "a restore copies the live data": Mutant(
-        choice,
+        sources,
         "_source",
-        lambda moment, volume, source=choice._source: source(moment, replace(volume, kept=volume.name)),
+        lambda moment, volume, source=sources._source: source(moment, replace(volume, kept=volume.name)),
         "did not have at that time",
         _UNDONE_RELEASE,
     ),

@@ -42,7 +42,10 @@ def _restore(team: Team, command: str) -> Result:
     """The command has switched the stack if, and only if, it says so."""
     earlier = len(team.recovery.restores)
     team.data.replaced_at.clear()
+    team.terminal.loop.call_soon(team.recovery.delete_order)
+    team.recovery.command = command
     result = actions.release(team, command)
+    team.recovery.command = ""
     has_switched = len(team.recovery.restores) > earlier
     if result.code == 0:
         is_intact = "from its removal" in result.text and "comes back as it was removed" not in result.text
@@ -61,6 +64,18 @@ def restore_stack(team: Team, rng: Random):
         return False
     at = f"--at {int(rng.choice(points).at) + rng.choice((0, 0, 2))}"
     _restore(team, f"stack restore {rng.choice((at, at, at, at, '', '', '--dry-run'))} {STACK}")
+    return True
+
+
+def restore_part(team: Team, rng: Random):
+    if not (points := _list_points(team)) or not (volumes := (point := rng.choice(points)).volumes):
+        return False
+    name = rng.choice(volumes).name
+    for flag in rng.sample(("--only", "--except"), 2):
+        earlier = len(team.recovery.restores)
+        _restore(team, f"stack restore --at {int(point.at)} {flag} {name} {STACK}")
+        for restore in team.recovery.restores[earlier:]:
+            require("effect", (name in restore.scratch) == (flag == "--only"), f"{flag} {name} is not heeded")
     return True
 
 
@@ -220,7 +235,7 @@ def _works(team: Team, at: float) -> bool:
 
 RESTORES = {restore_stack: 6, undo_restore: 2, roll_back_with_data: 3}
 UNDOS = {remove_with_volumes: 1.5, remove_without_volumes: 1, undo_volume_removal: 1.5}
-COMMANDS = RESTORES | UNDOS | {remove_database_volume: 0.5, refresh_staging: 0}
+COMMANDS = RESTORES | UNDOS | {restore_part: 1, remove_database_volume: 0.5, refresh_staging: 0}
 RELEASES = {actions.deploy: 4, actions.deploy_broken: 2}
 ACTIONS = (
     COMMANDS

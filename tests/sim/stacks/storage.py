@@ -213,8 +213,16 @@ class VolumeCommands:
                 self._add(kept, kept_labels(name, "checkpoint"), self._read(name))
             self._storage.checkpoints.update(copies.values())
 
-    def seed(self, name, source, **_):
-        self._add(name, {}, self._read(source))
+    def seed(self, name, source, emptied=(), **_):
+        self._add(name, {}, () if emptied else self._read(source))
+
+    def merge(self, name, source="", **_):
+        rows = self._read(source) if source else self.arriving.pop(name)[1]
+        require(not _is_database(rows), f"old files of a database are added to {name}")
+        self.disk[name] = tuple(dict.fromkeys((*self._read(name), *rows)))
+
+    def survey_files(self, name):
+        return {"has_database": _is_database(self._read(name)), "changed_at": VirtualClock().now()}
 
     def _add(self, name: str, labels: dict[str, str], rows: Rows) -> None:
         self.create(name, labels)
@@ -306,3 +314,7 @@ class VolumeCommands:
         if not self._storage.reachable:
             raise Conflict("restic: connection refused")
         return [s for s in self._storage.snapshots if (s.volume, s.repository) == (name, repository)]
+
+
+def _is_database(rows: Rows) -> bool:
+    return not all(str(row).startswith("file ") for row in rows)

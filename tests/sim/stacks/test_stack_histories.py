@@ -180,6 +180,7 @@ TOUR = (
         ),
     ),
     History(("named volume",), (Step(recovery_actions.refresh_staging),)),
+    History(("known database", "uploads"), (Step(actions.deploy), Step(recovery_actions.restore_part))),
 )
 """Together they give each command and flag that a step can choose. A step's own seed makes that choice."""
 

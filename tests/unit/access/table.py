@@ -243,7 +243,7 @@ ADMIN_VERBS = """
     volume.trash-removed volume.kept volume.backup-prune
     volume.backup volume.backup-group volume.digest volume.discard volume.keep-replica volume.load volume.measure
     volume.receive volume.restore volume.save volume.send volume.settle volume.settle-group volume.snapshot
-    volume.checkpoint volume.clone volume.space log.ls log.release log.ship
+    volume.checkpoint volume.clone volume.space volume.survey-files log.ls log.release log.ship
     local.borrow local.paths local.rm local.stop
 """
 
@@ -300,6 +300,7 @@ VERBS = (
     Verb("- + - + + - -", "volume.swap-obstacle", VOLUME),
     Verb("- + - + + - -", "volume.seed", VOLUME | {"source": "shop_spare"}),
     Verb("- - - - + - -", "volume.seed", VOLUME | {"source": "unrecorded"}),
+    Verb("- - - - + - -", "volume.merge", VOLUME | {"source": "shop_spare"}),
     Verb("- + - + + - -", "volume.backups", VOLUME, fails="no `backup` setting"),
     Verb("- - - - + - -", "volume.backups", VOLUME | {"all_stacks": True}, fails="no `backup` setting"),
     Verb("- + - + + - -", "volume.verify", VOLUME, fails="no `backup` setting"),

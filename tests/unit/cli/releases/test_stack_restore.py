@@ -1,9 +1,14 @@
 """What a restore does to a stack's code, settings and volumes. Its data comes from a checkpoint."""
 
+import re
+import shlex
+import time
 from dataclasses import replace
+from unittest import mock
 
 import pytest
 
+from manager.data.restore_points import replaced
 from pyswarm.objects import GitSettings, GitSource, Replacement, Volume, VolumeMove
 from tests.golden.stage import Stage
 from tests.unit.cli_manager import at_terminal
@@ -89,3 +94,30 @@ def test_another_writer_of_a_volume_is_a_risk_and_runs_again(shop, project):
     assert "also takes back what resizer wrote" in run(shop, ROLLBACK, 1)
     restore(shop, accept="other-data-restored")
     shop.wait_for(lambda _: sum(task.service_name == "resizer" for task in shop.started) == 2 or None)
+
+
+def test_a_narrowed_restore_says_what_stays_and_why(shop, project):
+    release(shop, project)
+    plan = run(shop, "stack restore shop --only uploads --dry-run")
+    assert "shop_data stays as it is: you have left it out" in plan and "like the data that it needs" in plan
+    assert "has no volume upload, only shop_data, shop_uploads" in run(
+        shop, "stack restore shop --only upload", 1
+    )
+    restore(shop, "stack restore shop --only uploads", accept="files-older-than-database")
+    assert (read_image(shop), list_restored(shop)) == (pinned(2), ["shop_uploads"])
+
+
+def test_a_time_without_a_copy_names_the_command_for_the_last_one(shop, project):
+    release(shop, project)
+    later = shop.objects(lambda view: view.stack("shop").restore_points[-1].at) + 1
+    shop.wait_for(lambda _: time.time() > later or None)
+    refusal = run(shop, f"stack restore shop --at {int(later)}", 1)
+    shop(*shlex.split(re.search("`pyswarm (.*?)`", refusal)[1]), "--dry-run")
+
+
+def test_an_undo_does_not_migrate_again(shop, project):
+    release(shop, project)
+    restore(shop)
+    with mock.patch.object(replaced, "make_commands_due", return_value=[]) as make_commands_due:
+        restore(shop, "stack restore shop --undo")
+    assert not make_commands_due.called

@@ -6,8 +6,9 @@ import pytest
 
 from pyswarm.api import LogBase, LogRange, PlanRestoreRequest
 from pyswarm.errors import Conflict, NotFound
-from pyswarm.objects import DatabaseFiles, MountContent, RestorePoint, SavedVolume, StackRevision
-from pyswarm.rules.backups.choice import Candidate, Past, choose_goal, choose_sources
+from pyswarm.objects import DatabaseFiles, MountContent, Omission, RestorePoint, SavedVolume, StackRevision
+from pyswarm.rules.backups.choice import Past, choose_goal
+from pyswarm.rules.backups.sources import Candidate, choose_data
 
 DB, FILES = Candidate(name="db", has_database=True), Candidate(name="files")
 
@@ -37,38 +38,120 @@ def goal(past, **request):
     return choose_goal(past, PlanRestoreRequest(stack="shop", **request))
 
 
+def choose(past, *candidates, **request):
+    asked = PlanRestoreRequest(stack="shop", **request)
+    return choose_data(past, choose_goal(past, asked), candidates or (DB, FILES), asked)
+
+
 def sources(past, *candidates, **request):
-    chosen = choose_sources(past, goal(past, **request), candidates or (DB, FILES))
-    return [(s.snapshot or s.kept, s.at, *["too old"] * s.is_too_old) for s in chosen]
+    """Return each replaced volume's copy, and then the copies that each completed volume gets files from."""
+    choice = choose(past, *candidates, **request)
+    replaced = [(s.snapshot or s.kept, s.at, *["too old"] * s.is_too_old) for s in choice.replaced.values()]
+    return replaced + [[c.snapshot or c.kept for c in files.copies] for files in choice.completed.values()]
+
+
+def holding(name, engine, **fields):
+    contents = (MountContent(target="/data", database=DatabaseFiles(engine=engine)),)
+    return Candidate(name=name, contents=contents, has_database=engine != "sqlite", **fields)
+
+
+def with_volume(point, name):
+    return replace(point, volumes=(*point.volumes, SavedVolume(name=name, at=point.at, snapshot=name)))
+
+
+LOST_DB, QUEUE = replace(DB, has_data=False), holding("queue", "redis")
 
 
 @pytest.mark.parametrize(
     ("ranges", "at", "expected"),
     [
         ([], 0, [("db200", 200), ("files200", 201)]),
-        ([], 199, [("db100", 100), ("files100", 101)]),
-        ([log(100, 300)], 150, [("db100", 150), ("files200", 201)]),
-        ([log(100, 300)], 250, [("db100", 250)]),
-        ([log(100, 300)], 0, [("db100", 300)]),
-        ([log(100, 120)], 150, [("db100", 120), ("files200", 201)]),
+        ([], 100, [("db100", 100), ("files100", 101)]),
+        ([], 199, []),
+        ([log(100, 300)], 150, [("db100", 150), ["files200", "files100"]]),
+        ([log(100, 300)], 250, [("db100", 250), ["files200"]]),
+        ([log(100, 300)], 0, [("db100", 300), ["files200"]]),
+        ([log(100, 120)], 150, []),
     ],
-    ids=["newest", "no log", "later files", "present files", "end of the log", "gap"],
+    ids=["newest", "named", "no log", "between backups", "after the backups", "end of the log", "gap"],
 )
-def test_files_are_not_older_than_the_database(ranges, at, expected):
+def test_rows_get_their_files_and_nothing_intact_goes_back_too_far(ranges, at, expected):
     assert sources(past(point(100), point(200), ranges=ranges), at=at) == expected
+
+
+def test_the_span_without_a_backup_begins_at_the_earlier_copy():
+    files = choose(past(point(100), point(200), ranges=[log(100, 300)]), at=150).completed["files"]
+    assert (files.complete_until, files.at) == (101, 150)
+
+
+@pytest.mark.parametrize(
+    ("ranges", "expected"),
+    [([], [("db200", 200), ["files200"]]), ([log(100, 300)], [("db100", 300), ["files200"]])],
+)
+def test_after_a_loss_only_the_lost_volume_is_replaced(ranges, expected):
+    saved = past(point(100), with_volume(point(200), "queue"), ranges=ranges)
+    assert sources(saved, LOST_DB, FILES, QUEUE) == expected
+    assert choose(saved, LOST_DB, FILES, QUEUE).staying["queue"].cause == "older"
+
+
+def test_lost_files_leave_the_database_and_its_code():
+    lost = DB, replace(FILES, has_data=False)
+    assert sources(past(point(100)), *lost) == [("files100", 101, "too old")]
+    assert choose(past(point(100)), *lost).keeps_code
+
+
+def test_an_unknown_database_gets_its_files_too():
+    unknown = replace(point(100), volumes=tuple(replace(v, has_database=False) for v in point(100).volumes))
+    assert sources(past(unknown), Candidate(name="db", has_data=False), FILES) == [
+        ("db100", 100),
+        ["files100"],
+    ]
+
+
+@pytest.mark.parametrize(
+    ("narrowing", "expected", "keeps_code"),
+    [
+        ({"only": ("db",)}, [("db100", 150)], False),
+        ({"only": ("db", "files")}, [("db100", 150), ["files100"]], False),
+        ({"only": ("files",)}, [("files100", 101, "too old")], True),
+        ({"only": ("queue",)}, [("queue", 100)], True),
+        ({"excluded": ("files",)}, [("db100", 150)], False),
+    ],
+)
+def test_a_restore_can_be_narrowed(narrowing, expected, keeps_code):
+    saved = past(with_volume(point(100), "queue"), ranges=[log(100, 300)])
+    assert sources(saved, DB, FILES, QUEUE, at=150, **narrowing) == expected
+    assert choose(saved, DB, FILES, QUEUE, at=150, **narrowing).keeps_code == keeps_code
+
+
+def test_a_database_is_not_parted_from_its_other_volumes():
+    server = replace(DB, companions=["files"]), replace(FILES, companions=["db"])
+    saved = past(point(100, files_after=0))
+    assert sources(saved, *server, at=150, only=("files",)) == [("db100", 100), ("files100", 100)]
+    assert sources(saved, *server, at=100, excluded=("files",)) == []
+
+
+def test_an_undo_empties_what_was_empty_and_leaves_the_rest():
+    both = point(100, "replaced")
+    replaced = replace(both, volumes=both.volumes[:1])
+    assert sources(past(point(50), replaced), DB, replace(FILES, replaced_at=[205]), goal="undo") == [
+        ("db100", 100)
+    ]
+    emptied = replace(replaced, omitted=(Omission(name="files", cause="empty"),))
+    assert sources(past(emptied), goal="undo") == [("db100", 100), ("", 100)]
 
 
 def test_older_files_are_marked_where_nothing_else_is_left():
     logged = past(point(100), ranges=[log(100, 300)])
-    assert sources(logged, DB, replace(FILES, has_data=False))[1] == ("files100", 101, "too old")
+    assert sources(logged, LOST_DB, replace(FILES, has_data=False))[1] == ("files100", 101, "too old")
     assert sources(past(point(100, files_after=-50)))[1] == ("files100", 50, "too old")
 
 
-def test_another_engine_returns_to_its_last_copy():
-    cache = SavedVolume(name="maria", at=100, snapshot="maria100", has_database=True)
-    both = replace(point(100), volumes=(*point(100).volumes, cache))
-    chosen = sources(past(both, ranges=[log(100, 300)]), DB, Candidate(name="maria"), at=150)
-    assert chosen == [("db100", 150), ("maria100", 100)]
+@pytest.mark.parametrize("engine", ["mariadb", "redis", "sqlite"])
+def test_another_engine_returns_to_its_last_copy_only_if_it_is_lost(engine):
+    saved = past(with_volume(point(100), "other"), with_volume(point(200), "other"), ranges=[log(100, 300)])
+    assert sources(saved, DB, holding("other", engine), at=150) == [("db100", 150)]
+    assert sources(saved, DB, holding("other", engine, has_data=False), at=150)[1][:2] == ("other", 100)
 
 
 @pytest.mark.parametrize(
@@ -93,10 +176,7 @@ def test_a_restore_does_not_guess_between_a_lost_volume_and_its_successor():
     )
     with pytest.raises(Conflict, match=r"(?s)00:02:30 UTC.*00:05:00 UTC"):
         goal(emptied)
-    assert sources(emptied, DB, replace(FILES, began_at=190), at=150) == [
-        ("db100", 150),
-        ("files100", 101, "too old"),
-    ]
+    assert sources(emptied, DB, replace(FILES, began_at=190), at=150)[1][-1] == "files100"
     assert goal(emptied, at=280).at == 280
 
 
@@ -105,16 +185,19 @@ def test_a_new_stack_with_an_old_name_gets_its_newest_backup():
 
 
 @pytest.mark.parametrize("later", [(), (point(200),)], ids=["present files", "later backup"])
-def test_a_volume_that_began_empty_since_lacks_the_files(later):
+def test_a_volume_that_began_empty_since_gets_the_files(later):
     logged = past(point(100), *later, ranges=[log(100, 150)])
-    assert sources(logged, DB, replace(FILES, began_at=190), at=140)[1] == ("files100", 101, "too old")
+    assert sources(logged, DB, replace(FILES, began_at=190), at=140)[1][-1] == "files100"
 
 
 def test_files_do_not_go_back_further_than_sqlite():
     contents = (MountContent(target="/data", database=DatabaseFiles(engine="sqlite")),)
     sqlite = SavedVolume(name="db", at=200, kept="db200", contents=contents)
     without_files = replace(point(200, "checkpoint"), volumes=(sqlite,))
-    assert sources(past(point(100), without_files), Candidate(name="db"), FILES) == [("db200", 200)]
+    assert sources(past(point(100), without_files), Candidate(name="db"), FILES) == [
+        ("db200", 200),
+        ["files100"],
+    ]
 
 
 def test_kept_data_on_a_lost_node_is_passed_over_or_refused():
@@ -182,5 +265,4 @@ def test_an_undo_does_not_pass_over_a_restore_that_kept_nothing():
 def test_a_replaced_database_gets_the_files_that_a_later_restore_took_away():
     both = point(100, "replaced")
     kept = past(replace(both, volumes=both.volumes[:1]), point(200, "replaced", files_after=0))
-    assert sources(kept, at=100) == [("db100", 100)]
-    assert sources(kept, DB, replace(FILES, replaced_at=[205]), at=100) == [("db100", 100), ("files200", 200)]
+    assert sources(kept, at=100) == [("db100", 100), ["files200"]]
