@@ -21,6 +21,7 @@ from cli.app import (
     warn,
     works_locally,
 )
+from cli.backups.point_files import put_back
 from cli.backups.rendering import rendering
 from cli.backups.selection import at_option, selected_backup, snapshot_option
 from cli.completers import complete, complete_restorable
@@ -54,7 +55,6 @@ from pyswarm.rules.volumes.volume_owners import answers_to, display_name
 from pyswarm.specs import Driver, VolumeSpec
 from pyswarm.status.wording import COPY_STEPS, MOVE_STEPS
 from pyswarm.transport.meter import TransferMeter
-lazy from cli.commands.volume_files import put_back
 lazy from pyswarm.client import Client
 
 LAYOUT = Layout(

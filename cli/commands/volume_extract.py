@@ -11,9 +11,9 @@ import click
 
 from cli import extraction
 from cli.app import connected
+from cli.backups.point_files import choose
 from cli.backups.selection import at_option, selected_backup, snapshot_option
 from cli.commands.volume import repository_node_option
-from cli.commands.volume_files import choose
 from cli.completers import complete_restorable
 from cli.lazy import GoCommand
 from cli.project import VOLUME, name_argument

@@ -1,22 +1,19 @@
-"""`pyswarm volume files` and `volume restore --path`: list the files of a restore point, and put some back."""
+"""`pyswarm volume files`: lists the files of a restore point."""
 
-import shlex
 import stat
 from contextlib import aclosing
 
 import click
 
 from cli.app import connected
-from cli.backups.rendering import rendering
+from cli.backups.point_files import choose
 from cli.backups.selection import at_option, selected_backup, snapshot_option
 from cli.commands.volume import repository_node_option
 from cli.completers import complete_restorable
 from cli.lazy import GoCommand
 from cli.project import VOLUME, name_argument
-from pyswarm.operations.backups.point_files import PointFiles, open_point
 from pyswarm.plumbing.clock import rfc3339
 from pyswarm.plumbing.printable import escaped
-from pyswarm.rules.backups.reference import BackupReference
 lazy from pyswarm.client import Client
 
 
@@ -38,19 +35,3 @@ async def files(client: Client, ref: str, path: str, snapshot: str, at: str | No
             owner, time = f"{file['uid']}:{file['gid']}", f"{rfc3339(file['modified'])[:19]}Z"
             name = escaped(file["path"] or ".")
             click.echo(f"{stat.filemode(file['mode'])} {owner:11} {file['size']:12} {time} {name}")
-
-
-async def choose(client: Client, ref: str, wanted: str, node: str) -> PointFiles:
-    async with rendering() as render:
-        return await open_point(client, ref, BackupReference.parse(wanted), render, node=node)
-
-
-async def put_back(client: Client, ref: str, wanted: str, path: str) -> None:
-    point = await choose(client, ref, wanted, "")
-    changed, overwritten = await point.put_back(path)
-    click.echo(f"Restored {escaped(path)} from {point}" if changed else f"{escaped(path)} is as in {point}")
-    if overwritten:
-        undo = shlex.join(
-            ["pyswarm", "volume", "restore", "--snapshot", overwritten.id[:8], "--path", path, ref]
-        )
-        click.echo(f"To get back what it has overwritten, run `{escaped(undo)}`")

@@ -1,18 +1,22 @@
-"""A new history gets a base copy, and only one that follows lost log raises an alarm."""
+"""When log is uploaded, when a history gets a base copy, and which one raises an alarm."""
 
+import asyncio
 from dataclasses import replace
+from itertools import pairwise
 from types import SimpleNamespace
 
 import pytest
 
 from manager.core.state import State
-from manager.data.backups import log_states
+from manager.data.backups import log_states, log_worker
 from manager.data.backups.attempts import Attempt
 from manager.data.backups.log_states import GAP_NOTICE, Server
+from manager.data.backups.log_worker import MAX_LOSS, LogWorker
 from manager.data.backups.runs import BackupRun
 from manager.data.backups.steps import Part
 from manager.data.replicas.replication import backups_due, next_backup
 from manager.data.transfers.transfer import backup_of
+from node_agent.volumes.postgres_log.log_shipper import FLUSH_DELAY
 from pyswarm.diagnosis.backup_protection import Status, protection
 from pyswarm.errors import Invalid, Unavailable
 from pyswarm.objects import (
@@ -29,9 +33,11 @@ from pyswarm.objects import (
     VolumeBackups,
 )
 from pyswarm.plumbing.clock import SeededIds
+from pyswarm.plumbing.concurrency import within
 from pyswarm.specs import BackupSpec, ClusterSpec, DataBackupSpec, SecretSpec, VolumeSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
+from tests.sim import clock
 
 FILES = DatabaseFiles(engine="postgresql", version="16")
 SCHEDULE = DataBackupSpec(every=86_400, keep={"last": "1"}, point_in_time=86_400)
@@ -120,3 +126,27 @@ def test_only_a_real_error_delays_the_next_base_copy():
         volume, delay = fail(volume, error)
         delays.append(delay)
     assert delays == [2, 4, 900, 2]
+
+
+@pytest.mark.parametrize(("duration", "most_uploads"), [(1.5, 69), (10.0, 83)])
+def test_an_hour_of_commits_needs_few_uploads_and_none_is_late(monkeypatch, duration, most_uploads):
+    time, view, starts = clock.VirtualClock(), view_of(NEW), []
+
+    async def ask_node(broker, node_id, request):
+        shipped = {"history": "h", "position": 1, "at": time.now(), "has_more": False}
+        if request.may_defer:
+            return {**shipped, "is_deferred": True}
+        starts.append(time.now())
+        await asyncio.sleep(duration)
+        return shipped
+
+    async def read(question):
+        return question(view)
+
+    monkeypatch.setattr(log_worker, "ask_node", ask_node)
+    monkeypatch.setattr(log_states, "find_server", lambda *_: Server(Task(id="t"), FILES, True, "/data", "/"))
+    controller = SimpleNamespace(read=read, submit=lambda write: asyncio.sleep(0))
+    clock.run(within(3600, LogWorker(controller, None, time, SeededIds(1), bytes).run()))
+
+    assert 60 < len(starts) <= most_uploads
+    assert max(later - earlier for earlier, later in pairwise(starts)) + duration + FLUSH_DELAY < MAX_LOSS
