@@ -67,6 +67,10 @@ class _NewCauses:
 
     def lines(self, found: Sequence[Progress]) -> list[str]:
         lines: list[str] = []
+        for progress in found:
+            if progress.held_file and progress.name not in self._shown:
+                self._shown.add(progress.name)
+                lines += self._indented(f"{progress.name} stops first: {progress.held_file.text}", "")
         for cause in (cause for progress in found for cause in progress.causes):
             if cause.key in self._shown:
                 continue

@@ -140,6 +140,8 @@ class Progress:
     phase: str = ""
     """While the service's update is in its canary phase: a description of that phase, which explains why some slots
     (replicas) have not been updated yet. Otherwise ""."""
+    held_file: Reason | None = None
+    """Why a running start-first update stops first, if no plan could foresee that."""
     restart_loop: Reason | None = None
     """Set if a task keeps exiting with 0 and being restarted, but no lagging slot says so: it may be running now."""
     outdated: int = 0
@@ -384,6 +386,7 @@ def _progress(snapshot: _Snapshot, every_replica: bool) -> Progress:
         or any(map(_awaits_renamed_task, lagging)),
         outdated=sum(map(snapshot.runs_outdated, rest)),
         phase=_phase(snapshot.service),
+        held_file=_find_held_file(snapshot.service.update_status),
         restart_loop=reason(Code.KEEPS_COMPLETING) if loops else None,
     )
 
@@ -401,6 +404,11 @@ def _phase(service: Service) -> str:
     )
     found = current.find(Code.CANARY) if current is not None else None
     return found.text if found is not None else ""
+
+
+def _find_held_file(status: UpdateStatus | None) -> Reason | None:
+    note = status.stop_first if status is not None and status.state == "updating" else None
+    return note.find(Code.VOLUME_FILE_HELD) if note else None
 
 
 def _failed(base: Progress, failure: Reason | None, before: str = "", after: str = "") -> Progress:
