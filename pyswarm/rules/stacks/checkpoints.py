@@ -8,7 +8,10 @@ from pyswarm.rules.backups.times import format_time
 from pyswarm.status.risks import RiskCode, new_risk
 
 RISK = RiskCode.MIGRATION_WITHOUT_CHECKPOINT
-_REMEDIES = "Make room on its node, give it a backup destination, or opt it out with `backup: false`"
+_REMEDIES = (
+    "Remove that cause, or give disposable data `backup: false`. "
+    "Data that is too large to copy needs a backup destination (`pyswarm backup --to`)"
+)
 STEP = "(checkpoint)"
 """Stands first in `StackRevision.pre_deploy` until the checkpoint's step has ended. No service has this name."""
 

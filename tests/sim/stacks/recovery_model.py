@@ -79,8 +79,9 @@ class RecoveryModel:
                 self._deleted.add(rows[0])
 
     def code_at(self, time: float) -> Code:
-        """A replaced restore point has the time of the commit that ends its code."""
-        return next(code for since, code in reversed(self._codes) if since < time)
+        """A replaced restore point has the time of the commit that ends its code. The data that a removed stack has
+        left belongs with its last code."""
+        return next((code for since, code in reversed(self._codes) if since < time and code), {})
 
     def _find_newest_revision(self) -> StackRevision | None:
         return max(self._records(StackRevision), key=lambda revision: revision.number, default=None)

@@ -7,6 +7,7 @@ from unittest.mock import patch
 
 import pytest
 
+from pyswarm.errors import NoSpace
 from tests.sim.stacks import actions, coverage, previews, recovery_actions, sign_in, volume_actions
 from tests.sim.stacks.history import (
     EVENTS,
@@ -20,6 +21,7 @@ from tests.sim.stacks.history import (
 )
 from tests.sim.stacks.mutants import MUTANTS, storm
 from tests.sim.stacks.project import FEATURES, Project
+from tests.sim.stacks.storage import VolumeCommands
 from tests.suites import parameters
 
 BATCHES = range(0, 200, 2)
@@ -201,6 +203,23 @@ def test_a_seed_determines_its_history() -> None:
 @pytest.mark.parametrize("name", REGRESSIONS)
 def test_histories_that_once_failed(name: str) -> None:
     passed(REGRESSIONS[name])
+
+
+@pytest.mark.sim
+@pytest.mark.parametrize("large", ["db", "files"])
+def test_a_migration_without_room_for_a_copy_returns_to_its_backup(large: str) -> None:
+    def checkpoint(self, copies, copy=VolumeCommands.checkpoint, **arguments):
+        if any("uploads" in name for name in copies) == (large == "files"):
+            raise NoSpace("the disk is full")
+        copy(self, copies, **arguments)
+
+    features = ("known database", "uploads", "named volume", "cluster backups", "pre_deploy")
+    with patch.object(VolumeCommands, "checkpoint", checkpoint):
+        outcome = passed(
+            History(features, (Step(actions.deploy), Step(recovery_actions.roll_back_with_data)), 1)
+        )
+    assert "restore: to a moment of the kind checkpoint" in outcome.exercised
+    assert not any("leaves out" in line for line in outcome.log)
 
 
 @pytest.mark.sim

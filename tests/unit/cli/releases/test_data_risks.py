@@ -329,6 +329,7 @@ def test_a_copy_is_advised_unless_it_is_unreadable(swarm, project):
     [("", "", True), ("stack rm --detach=false shop", "", True), ("", "-V", False)],
 )
 def test_pre_deploy_gets_the_anonymous_volumes_of_the_new_version(swarm, project, between, flags, inherits):
+    swarm.played.answers["volume.checkpoint"] = {}
     write_shop(project, web=hooked(1))
     run(swarm, "stack deploy")
     report_content(swarm, "shop_web", "/data", image_volumes=("/data",), written_volumes=("/data",))

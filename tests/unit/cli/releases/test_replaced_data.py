@@ -21,6 +21,7 @@ from tests.unit.stack_releases import hooked, specs, write
 
 @pytest.fixture
 def shop(swarm, project):
+    swarm.played.answers["volume.checkpoint"] = {}
     write(project, {"web": hooked(1, volumes=["data:/data"])}, volumes={"data": {}})
     swarm("stack", "deploy", "shop")
     return swarm

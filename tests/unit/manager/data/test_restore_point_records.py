@@ -138,6 +138,25 @@ def test_a_backup_stays_whole_while_one_volume_keeps_it(shop, wanted, files, lab
     assert spared == {entry.snapshot for label in labels for entry in points[label].volumes}
 
 
+def test_a_backup_stays_whole_while_a_checkpoint_has_part_of_it(shop):
+    configure(shop, DATABASE)
+    configure(shop, FILES)
+    backup = record(shop, "a", DATABASE, FILES)
+
+    def take(tx):
+        point = record_restore_point(tx.view, tx.put, "shop", "checkpoint", backup.volumes[:1], now=tx.now)
+        tx.put(replace(point, expires_at=tx.now + DAY))
+        return point
+
+    def list_spared(view):
+        return select_spared(view, "shop", {DATABASE: [], FILES: []})
+
+    checkpoint = shop._call(take)
+    assert shop.objects(list_spared) == {entry.snapshot for entry in backup.volumes}
+    shop.note(checkpoint, expires_at=1.0)
+    shop.wait_for(lambda view: not list_spared(view) or None)
+
+
 def test_a_moment_keeps_its_images_and_secrets_until_it_is_pruned(shop, project):
     configure(shop, DATABASE)
     point = record(shop, "a", DATABASE)

@@ -12,12 +12,13 @@ from manager.releases.auto_update import ImageUpdater
 from manager.releases.handlers.pinning import ImagePinning
 from manager.releases.rejected_images import find_fallbacks
 from pyswarm.api import DeployRequest, Release
+from pyswarm.errors import NoSpace
 from pyswarm.objects import GitSource, ImageWatch, NodeState
 from pyswarm.specs import with_container
 from pyswarm.transport.rpc import Peer
 from tests.unit import stack_releases
 from tests.unit.leader_parts import call, part
-from tests.unit.restore_points import restore
+from tests.unit.restore_points import mark_stored, restore
 from tests.unit.service_data import DATA, POSTGRES_16, report_content
 from tests.unit.stack_releases import history, pinned, service, specs, write
 from tests.unit.timing import eventually
@@ -65,6 +66,23 @@ def test_a_new_digest_is_one_revision_for_the_services_that_follow_it(swarm):
     assert (update.trigger, update.state, update.message) == ("image", "succeeded", "Update app:latest")
     push(swarm, 1)
     assert check(swarm) == [pinned(1)] * 3, "a tag that is moved back is also followed"
+
+
+def test_an_update_whose_checkpoint_fails_does_not_migrate_and_is_tried_again(swarm, project):
+    settings = {"auto_update": {"every": "1h"}, "pre_deploy": ["migrate"]}
+    write(
+        project,
+        {"web": service(image="app", volumes=["data:/data"], **{"x-pyswarm": settings})},
+        volumes={"data": {}},
+    )
+    swarm("stack", "deploy", "--atomic", "shop")
+    mark_stored(swarm)
+    swarm.played.answers["volume.checkpoint"] = NoSpace("the disk is full")
+    push(swarm, 2)
+    assert set(check(swarm)) == {pinned(1)}
+    update = history(swarm)[-1]
+    assert (update.state, update.missed_attempts) == ("failed", 1)
+    assert "shop_data: the disk is full" in update.reason.text
 
 
 def test_an_update_beside_a_database_starts_with_a_checkpoint(swarm, project):
