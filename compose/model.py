@@ -598,7 +598,8 @@ CONFLICT_POLICIES = ("keep", "replace")
 
 
 class PyswarmMount(PyswarmVolume, extensions=False):
-    """pyswarm's extensions to a relative bind mount (`x-pyswarm`). A volume's keys apply to the path's volume."""
+    """pyswarm's extensions to a relative bind mount (`x-pyswarm`). A volume's keys apply to the path's volume.
+    A bind of a node's directory takes only `backup: false`."""
 
     mode = Enum(*BIND_MODES)
     """What a deploy does with the path: ship all its `files`, keep `data` there and send nothing, `copy` it into a

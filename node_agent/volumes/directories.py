@@ -49,14 +49,16 @@ def copy_file(path: Path, data: Path) -> None:
     with _pinned(path) as file:
         if file.is_file():
             copy_into(file, data, path.name)
-            (data / _FILE_MARK).touch()
+    (data / _FILE_MARK).touch()
 
 
 def replace_content(path: Path, new: Path, old: Path) -> None:
     """Give a directory or file the content of `new`, after copying its own to `old`. It may be a mount point.
 
     After a crash, a second call finishes the work. After an error, the path has its old content again."""
-    is_file = path.is_file() or (not path.exists() and presence.exists(new / _FILE_MARK))
+    is_file = presence.exists(new / _FILE_MARK)
+    if is_file and not presence.exists(new / path.name) and not path.is_dir():
+        return  # it was a socket or a device
     if not path.exists():
         confined.make_directories(Path("/"), str(path.parent if is_file else path))
         if is_file:

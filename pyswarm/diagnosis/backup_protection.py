@@ -14,6 +14,7 @@ from pyswarm.identity.stack_names import stack_of
 from pyswarm.images.access import without_password
 from pyswarm.objects import Cluster, Reason, Service, Volume
 from pyswarm.objects.anonymous_volumes import clean_path
+from pyswarm.plumbing.grouping import group_by
 from pyswarm.rules.backups.image_rules import pending_images, verification_of
 from pyswarm.rules.data.contents import contents_of_service
 from pyswarm.rules.data.mounts import is_system_path, is_worth_keeping, written_sources
@@ -28,6 +29,7 @@ from pyswarm.rules.volumes.backup_rules import (
     log_retention,
 )
 from pyswarm.rules.volumes.changed_files import holds_unchanged_file
+from pyswarm.rules.volumes.directories import OPT_OUT, is_recorded, opted_out_paths, written_path
 from pyswarm.rules.volumes.generations import has_current_backup
 from pyswarm.rules.volumes.kept_data import without_kept
 from pyswarm.rules.volumes.project_volumes import project_volumes
@@ -69,7 +71,7 @@ class Protection:
     detail: str = ""
     remedy: str = ""
     alias: str = ""
-    """For an inherited volume: its service and path."""
+    """For an inherited volume: its service and path. For a node's directory: its path."""
     needs_backup: bool = False
     """For the state, a volume or a bind mount: whether it has written data that was not opted out."""
 
@@ -85,7 +87,7 @@ class Protection:
 
 
 _SET_UP = "`pyswarm backup --to DESTINATION` backs up the state, all volumes and the built images"
-_SAVE_BINDS = "Save the data of bind mounts yourself, or move it into volumes"
+_SAVE_BINDS = f"Save such a directory yourself. To opt out, {OPT_OUT}"
 _OF_PROJECT = "it is an anonymous volume of a Compose project, which `pyswarm stack deploy` would include"
 _ANONYMOUS_OPT_OUT = (
     'To opt out, mount it as `{{type: volume, target: {}, volume: {{labels: {{pyswarm.backup: "false"}}}}}}`'
@@ -115,12 +117,13 @@ def protection(
         backup = BackupSpec(to=state.destination, secret="")
         cluster = replace(cluster, spec=replace(cluster.spec, backup=backup))
     volumes, services = list(volumes), list(services)
-    specs = [service.spec for service in services]
+    specs, directories = [service.spec for service in services], [v for v in volumes if v.node_path]
+    shown = [volume for volume in without_kept(volumes) if not _is_saved_elsewhere(volume, directories)]
     return (
         _of_state(cluster, state, now),
-        *_of_volumes(cluster, without_kept(volumes), specs, now),
+        *_of_volumes(cluster, shown, specs, now),
         *_of_unrecorded_volumes(volumes, services),
-        *_of_binds(specs),
+        *_of_binds(directories, services),
         *_of_images(cluster, services),
     )
 
@@ -175,6 +178,12 @@ def _of_volumes(
                 yield _of_log(volume, cluster, result)
 
 
+def _is_saved_elsewhere(volume: Volume, directories: Sequence[Volume]) -> bool:
+    """Return whether the volume has no entry, because its directory has one, or has no writers any more."""
+    device = bound_device(volume.spec.driver)
+    return volume.is_unused or (bool(device) and is_recorded(directories, stack_of(volume), device))
+
+
 def _needs_backup(volume: Volume, users: Sequence[ServiceSpec]) -> bool:
     excluded, driver = exclusion(as_used_by(volume, users)), volume.spec.driver
     if (excluded == "opted-out" and not volume.spec.own_destination) or holds_unchanged_file(volume):
@@ -207,6 +216,8 @@ def _of_unrecorded_volumes(volumes: Sequence[Volume], services: Sequence[Service
         for mount in spec.task.container.mounts:
             content = contents.get(clean_path(mount.target))
             if mount.type != "volume" or content is None or not _holds_lasting_files(mount.volume_driver):
+                continue
+            if (path := written_path(mount)) and is_recorded(volumes, stack_of(spec), path):
                 continue
             result = Protection(
                 kind="volume",
@@ -253,17 +264,30 @@ def _of_log(volume: Volume, cluster: Cluster, files: Protection) -> Protection:
     return replace(result, detail="no primary server is running")
 
 
-def _of_binds(services: Sequence[ServiceSpec]) -> Iterator[Protection]:
-    users: dict[str, list[str]] = {}
-    for spec in services:
-        for path in written_sources(spec, "bind"):
-            users.setdefault(path, []).append(spec.name)
-    for path in sorted(users):
-        detail = f"it is a path on the nodes, writable by {', '.join(sorted(users[path]))}"
-        result = Protection(
-            kind="bind", name=path, status=Status.UNPROTECTED, detail=detail, remedy=_SAVE_BINDS
+def _of_binds(directories: Sequence[Volume], services: Sequence[Service]) -> Iterator[Protection]:
+    """Yield the written paths for which no volume stands. The system's own paths hold no data."""
+    opted_out = {(stack_of(service), path) for service in services for path in opted_out_paths(service.spec)}
+    binds = ((path, service) for service in services for path in written_sources(service.spec, "bind"))
+    unsaved = (
+        (path, service)
+        for path, service in binds
+        if not (is_system_path(path) or is_recorded(directories, stack_of(service), path))
+    )
+    for path, pairs in sorted(group_by(unsaved, lambda bind: bind[0]).items()):
+        writers = [service for _, service in pairs if (stack_of(service), path) not in opted_out]
+        if not writers:
+            yield Protection(kind="bind", name=path, status=Status.OPTED_OUT)
+            continue
+        names = ", ".join(sorted(service.spec.name for service in writers))
+        yield Protection(
+            kind="bind",
+            name=path,
+            status=Status.UNPROTECTED,
+            detail=f"no task of {names} has found it on a node's own disk",
+            remedy=_SAVE_BINDS,
+            # A scheduled job may not have run yet.
+            needs_backup=any(service.spec.cron is None or service.contents for service in writers),
         )
-        yield replace(result, needs_backup=not is_system_path(path))
 
 
 def _of_volume(volume: Volume, now: float) -> Protection:
@@ -271,7 +295,7 @@ def _of_volume(volume: Volume, now: float) -> Protection:
     result = Protection(
         kind="volume",
         name=name,
-        alias=display_name(volume) if volume.owner else "",
+        alias=display_name(volume) if volume.owner or volume.node_path else "",
         status=Status.UNPROTECTED,
         backed_up_at=backups.at,
         verified_at=volume.verification.at,

@@ -25,6 +25,7 @@ from manager.data.restore_points.replaced import begin_replaced_point
 from manager.data.volumes import copies as volume_copies
 from manager.data.volumes.groups import staged_group
 from manager.mounts import replica_volumes
+from manager.mounts.bound_directories import require_stoppable
 from manager.services.desired import update_service
 from pyswarm.api import LEASE, ReplacementRequest
 from pyswarm.api.replacements import scratch_name
@@ -135,6 +136,7 @@ def _begin(tx: Transaction, subject: Subject, request: ReplacementRequest) -> li
     started: list[Volume] = []
     for volume in volumes:
         node_id = nodes[volume.spec.name]
+        require_stoppable(tx.view, volume)
         if problem := _find_obstacle(tx.view, volume, node_id):
             raise Conflict(f"volume {display_name(volume)} cannot get new data: {problem}")
         name = scratch_name(volume.spec.name, request.id)

@@ -20,6 +20,7 @@ from manager.data.volumes.users import (
     users,
 )
 from manager.mounts.backup_series import destination_of, take_over_volume
+from manager.mounts.bound_directories import require_stoppable
 from manager.mounts.volume_affinity import (
     in_final_sync,
 )
@@ -278,6 +279,7 @@ def restore_volume(
     phase = "copying" if len(group) > 1 or (in_use and not in_final_sync(volume)) else "stopping"
     any_stack = tx.view.by_name(Volume, source.spec.name) is None or (admin and reference.snapshot != LATEST)
     for each in group:
+        require_stoppable(tx.view, each)
         restore = Restore(
             reference=str(replace(reference, volume=names[each.id])),
             any_stack=any_stack,

@@ -12,6 +12,7 @@ from manager.data.volumes import copies as volume_copies
 from manager.data.volumes.groups import restore_group, staged_group
 from manager.data.volumes.operations import admit_operation
 from manager.mounts import replica_volumes
+from manager.mounts.bound_directories import require_stoppable
 from manager.services.desired import update_service
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict, NotFound
@@ -47,6 +48,7 @@ def copy_volume(
         return target  # the request for another member has started this copy
     copies = [(source, target), *(() if only else _find_kept_together(tx.view, source, target, visible))]
     for data, member in copies:
+        require_stoppable(tx.view, member)
         if problem := volume_copies.obstacle(tx.view, data, member):
             raise Conflict(
                 phrase(

@@ -18,10 +18,10 @@ from pyswarm.objects import (
     Volume,
     VolumeBackups,
 )
-from pyswarm.objects.anonymous_volumes import is_within
 from pyswarm.rules.data.contents import holds_database, server_contents
 from pyswarm.rules.data.mounts import is_system_path, written_sources
 from pyswarm.rules.volumes.backup_rules import backup_settings
+from pyswarm.rules.volumes.directories import is_recorded
 from pyswarm.rules.volumes.generations import generation_of
 from pyswarm.specs import BackupSpec, VolumeSpec
 
@@ -113,10 +113,7 @@ def list_binds(view: View, stack: str) -> list[Omission]:
 
 def list_unrecorded_binds(view: View, stack: str) -> list[Omission]:
     """Return those of `list_binds` that no restore point has: they have opted out, or are on shared storage."""
-    recorded = [v.node_path for v in view.directories() if stack_of(v) == stack and not v.is_unused]
-    return [
-        bind for bind in list_binds(view, stack) if not any(is_within(bind.name, top) for top in recorded)
-    ]
+    return [bind for bind in list_binds(view, stack) if not is_recorded(view.directories(), stack, bind.name)]
 
 
 def leave_restore_points(tx: Transaction, stack: str) -> None:

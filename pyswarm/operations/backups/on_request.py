@@ -10,6 +10,7 @@ from pyswarm.errors import Conflict, NotFound, PyswarmError
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import ImageBackup, Node, NodeState, Volume
 from pyswarm.operations.backups import events
+from pyswarm.operations.backups.directories import announce_new_directories
 from pyswarm.operations.backups.events import Notice, OnEvent
 from pyswarm.operations.backups.fetch_protection import fetch_protection
 from pyswarm.operations.backups.progress import follow_group
@@ -102,6 +103,8 @@ async def back_up_cluster(
     cluster = (await client.cluster()).spec
     if cluster.data_backup is not None:
         await client.back_up_images()
+    for text in await announce_new_directories(client):
+        on_event(Notice(text, "note"))
     protected = [v for v in await client.volumes() if v.node_id and backup_settings(v, cluster) is not None]
     volumes, failures = await _back_up_volumes(client, protected, on_event)
     failures += describe_left_out(entries, {volume.spec.name for volume in protected})

@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 from pyswarm.api import SetUpBackupsRequest, SetUpBackupsResponse
 from pyswarm.diagnosis.backup_protection import describe_left_out
 from pyswarm.objects import Volume
+from pyswarm.operations.backups.directories import announce_new_directories
 from pyswarm.operations.backups.fetch_protection import fetch_protection
 from pyswarm.plumbing.clock import SystemClock
 from pyswarm.specs import BackupSpec
@@ -25,7 +26,7 @@ async def set_up_backups(client: Client, request: SetUpBackupsRequest) -> SetUpB
     done = await client.set_up_backups(request)
     entries = await fetch_protection(client, SystemClock().now())
     left_out = describe_left_out(entries, {entry.name for entry in entries if entry.destination})
-    return replace(done, warnings=(*done.warnings, *left_out))
+    return replace(done, warnings=(*done.warnings, *await announce_new_directories(client), *left_out))
 
 
 async def turn_off_backups(client: Client) -> TurnedOff:

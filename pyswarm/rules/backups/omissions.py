@@ -8,8 +8,8 @@ _CAUSES: Mapping[OmissionCause, str] = {
     "failed": "failed",
     "not-backed-up": "has no backups",
     "other-schedule": "has another schedule",
-    "bind": "a node's own directory",
     "empty": "was empty",
+    "bind": "a node's directory without backups",
 }
 
 

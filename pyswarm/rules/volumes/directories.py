@@ -10,7 +10,8 @@ from contextlib import suppress
 from pyswarm.api.node_commands import PathSize
 from pyswarm.docker.human import decimal_size
 from pyswarm.docker.labels import BACKUP_LABEL
-from pyswarm.objects import Task, TaskState
+from pyswarm.identity.stack_names import stack_of
+from pyswarm.objects import Task, TaskState, Volume
 from pyswarm.objects.anonymous_volumes import clean_path, is_within
 from pyswarm.rules.data.mounts import is_machine_path
 from pyswarm.rules.tasks.node_paths import bound_device
@@ -47,10 +48,17 @@ def opted_out_paths(spec: ServiceSpec) -> set[str]:
     container = spec.task.container
     if "false" in (spec.labels.get(BACKUP_LABEL), container.labels.get(BACKUP_LABEL)):
         return written_paths(container.mounts)
+    mounts = [mount for mount in container.mounts if mount.volume_labels.get(BACKUP_LABEL) == "false"]
     with suppress(KeyError, ValueError, TypeError):
         targets = json.loads(spec.labels[NO_BACKUP_LABEL])
-        return written_paths(mount for mount in container.mounts if clean_path(mount.target) in targets)
-    return set()
+        mounts += [mount for mount in container.mounts if clean_path(mount.target) in targets]
+    return written_paths(mounts)
+
+
+def is_recorded(volumes: Iterable[Volume], stack: str, path: str) -> bool:
+    """Return whether one of the volumes stands for a stack's path, or for a directory above it."""
+    own = (v for v in volumes if v.node_path and not v.is_unused and stack_of(v) == stack)
+    return any(is_within(path, volume.node_path) for volume in own)
 
 
 def list_wanted_paths(specs: Sequence[ServiceSpec]) -> set[str]:

@@ -164,7 +164,7 @@ def test_writable_bind_mounts_are_listed_as_not_protected(tmp_path):
     with CliManager(tmp_path, objects=[Cluster(id="c"), web, mounting("job", bind("/srv/media"))]) as pyswarm:
         rows = map(json.loads, pyswarm("backup", "--status", "--format", "json", code=1).stdout.splitlines())
         assert [(row["Name"], row["Status"], row["Detail"]) for row in rows if row["Kind"] == "bind"] == [
-            ("/srv/media", "not protected", "it is a path on the nodes, writable by job, web")
+            ("/srv/media", "not protected", "no task of job, web has found it on a node's own disk")
         ]
         assert "these bind mounts: /srv/media." in " ".join(
             pyswarm("doctor", "--all", code=None).stdout.split()
