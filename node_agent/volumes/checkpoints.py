@@ -2,7 +2,7 @@
 
 import asyncio
 import shutil
-from collections.abc import AsyncGenerator, Mapping
+from collections.abc import AsyncGenerator, Iterable, Mapping
 from contextlib import asynccontextmanager
 from functools import partial
 from pathlib import Path
@@ -37,11 +37,13 @@ async def require_room(
 
     `max_bytes` applies only if the files' content has to be copied."""
     store = VolumeStore(root)
-    directories = [store.data((await in_thread(store.get, name)).name) for name in names]
+    directories = await in_thread(_locate, store, names)
     files, size = map(int, (await shell(_MEASURE, str(max_files), *directories)).split())
     if files > max_files:
         raise NoSpace(f"more than {max_files:,} files would take too long to copy")
-    if size > max_bytes and not await asyncio.to_thread(disk.has_reflinks, root):
+    if size > max_bytes and not all(
+        [await asyncio.to_thread(disk.can_clone, data, root) for data in directories]
+    ):
         raise NoSpace(
             f"{decimal_size(size)} would take too long to copy: the limit is {decimal_size(max_bytes)}, unless the "
             "node keeps its volumes on XFS or btrfs"
@@ -66,7 +68,11 @@ async def copy_volumes(root: Path, copies: Mapping[str, str], freeze: Freeze) ->
     try:
         for name in copies:
             await in_thread((scratch / name).mkdir, mode=0o700, parents=True)
-        await mirror([(store.data(name), scratch / name) for name in copies], partial(_briefly, freeze))
+        directories = await in_thread(_locate, store, copies)
+        await mirror(
+            [(data, scratch / name) for data, name in zip(directories, copies, strict=True)],
+            partial(_briefly, freeze),
+        )
         await flush(scratch)
         await unbroken(asyncio.to_thread(_keep, store, scratch, copies))
     finally:
@@ -81,6 +87,10 @@ async def _briefly(freeze: Freeze) -> AsyncGenerator[None]:
                 yield
         except TimeoutError:
             raise Invalid(f"the copy would freeze the services for more than {MAX_PAUSE:g} s") from None
+
+
+def _locate(store: VolumeStore, names: Iterable[str]) -> list[Path]:
+    return [store.attach(store.get(name)) for name in names]
 
 
 def _keep(store: VolumeStore, scratch: Path, copies: Mapping[str, str]) -> None:

@@ -29,7 +29,13 @@ from pyswarm.rules.volumes.backup_rules import (
     log_retention,
 )
 from pyswarm.rules.volumes.changed_files import holds_unchanged_file
-from pyswarm.rules.volumes.directories import OPT_OUT, is_recorded, opted_out_paths, written_path
+from pyswarm.rules.volumes.directories import (
+    OPT_OUT,
+    has_stand_in,
+    is_recorded,
+    opted_out_paths,
+    written_path,
+)
 from pyswarm.rules.volumes.generations import has_current_backup
 from pyswarm.rules.volumes.kept_data import without_kept
 from pyswarm.rules.volumes.project_volumes import project_volumes
@@ -118,7 +124,11 @@ def protection(
         cluster = replace(cluster, spec=replace(cluster.spec, backup=backup))
     volumes, services = list(volumes), list(services)
     specs, directories = [service.spec for service in services], [v for v in volumes if v.node_path]
-    shown = [volume for volume in without_kept(volumes) if not _is_saved_elsewhere(volume, directories)]
+    shown = [
+        volume
+        for volume in without_kept(volumes)
+        if not (volume.is_unused or has_stand_in(volume, directories))
+    ]
     return (
         _of_state(cluster, state, now),
         *_of_volumes(cluster, shown, specs, now),
@@ -176,12 +186,6 @@ def _of_volumes(
             yield replace(result, needs_backup=needs_backup)
             if log_retention(volume, cluster.spec):
                 yield _of_log(volume, cluster, result)
-
-
-def _is_saved_elsewhere(volume: Volume, directories: Sequence[Volume]) -> bool:
-    """Return whether the volume has no entry, because its directory has one, or has no writers any more."""
-    device = bound_device(volume.spec.driver)
-    return volume.is_unused or (bool(device) and is_recorded(directories, stack_of(volume), device))
 
 
 def _needs_backup(volume: Volume, users: Sequence[ServiceSpec]) -> bool:

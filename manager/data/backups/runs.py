@@ -22,6 +22,7 @@ from pyswarm.rules.data.contents import holds_database
 from pyswarm.rules.stacks.revisions import in_progress
 from pyswarm.rules.volumes.backup_rules import backup_settings, exclusion
 from pyswarm.rules.volumes.changed_files import holds_unchanged_file
+from pyswarm.rules.volumes.directories import has_stand_in
 from pyswarm.rules.volumes.generations import generation_of
 from pyswarm.status.reasons import backup_failure
 
@@ -150,7 +151,7 @@ def list_uncovered(view: View, stack: str) -> list[Omission]:
     return [
         Omission(name=volume.spec.name, cause="not-backed-up")
         for volume in _list_data_volumes(view, stack)
-        if backup_settings(volume, view.settings) is None
+        if backup_settings(volume, view.settings) is None and not has_stand_in(volume, view.directories())
     ]
 
 

@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from manager.core.state import View
-from manager.data.restore_points.recording import list_binds
+from manager.data.restore_points.recording import list_unrecorded_binds
 from manager.data.volumes.copies import list_writers
 from manager.data.volumes.groups import groups
 from manager.mounts.backup_series import destination_of
@@ -16,6 +16,7 @@ from pyswarm.rules.data.contents import contents_of_service, holds_database, ser
 from pyswarm.rules.data.mounts import written_sources
 from pyswarm.rules.tasks.states import is_global, lost
 from pyswarm.rules.volumes.backup_rules import exclusion
+from pyswarm.rules.volumes.directories import has_stand_in, is_recorded, list_wanted_paths
 from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.rules.volumes.volume_state import is_committed, on_its_way
 from pyswarm.rules.volumes.volume_titles import bound_path
@@ -122,8 +123,11 @@ def plan_checkpoint(view: View, stack: str, migrated: Sequence[ServiceSpec] = ()
     needed = {v.spec.name for v in (written if migrated else databases) if not _is_optional(stack, v)}
     obstacles = {v.spec.name: cause for v in written if (cause := _find_obstacle(view, stack, v))}
     contents = [content for service in services for content in contents_of_service(service)]
-    for directory in list_binds(view, stack):
-        obstacles[directory.name] = "it is a node's directory, and not a volume"
+    for directory in list_unrecorded_binds(view, stack):
+        if directory.name not in list_wanted_paths([service.spec for service in services]):
+            obstacles[directory.name] = "it has opted out"
+            continue
+        obstacles[directory.name] = "no task has found it on a node's own disk"
         if migrated or holds_database(content for content in contents if content.source == directory.name):
             needed.add(directory.name)
 
@@ -150,6 +154,11 @@ def _list_written(
     returning = {spec.name for spec in migrated} - {service.spec.name for service in services}
 
     def is_written(volume: Volume) -> bool:
+        if has_stand_in(volume, view.directories()):
+            return False
+        if volume.is_unused:  # a service that was removed gets its directory back too
+            is_covered = is_recorded(view.directories(), stack, volume.node_path)
+            return volume.node_path in list_wanted_paths(migrated) and not is_covered
         if volume.owner and volume.owner.service in returning:
             return True
         is_named = volume.spec.labels.get(SLOT_OF_LABEL, volume.spec.name) in names
@@ -163,7 +172,7 @@ def _list_written(
 def _may_have_data(volume: Volume) -> bool:
     if options := volume.spec.driver.options:
         return bool(volume.uses) and options.get("type") != "tmpfs"
-    return bool(volume.stored_on or volume.scattered) and not volume.node_path
+    return bool(volume.stored_on or volume.scattered)
 
 
 def _is_optional(stack: str, volume: Volume) -> bool:

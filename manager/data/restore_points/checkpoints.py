@@ -25,13 +25,14 @@ from manager.data.restore_points.recording import describe_volume, record_restor
 from manager.data.restore_points.removal import delete_volume
 from manager.data.transfers.transfer import freeze_hooks_of
 from manager.mounts.volume_generations import kept_volume
-from pyswarm.api.node_commands import CheckpointVolumes, Nothing
+from pyswarm.api.node_commands import CheckpointVolumes, NodeRequest, Nothing
 from pyswarm.errors import NoSpace, PyswarmError, Unavailable
 from pyswarm.objects import Checkpoint, Omission, SavedVolume, StackRevision, Volume
 from pyswarm.plumbing.clock import Clock
 from pyswarm.plumbing.concurrency import run_all, within
 from pyswarm.plumbing.grouping import group_by
 from pyswarm.rules.stacks.checkpoints import accepts_gaps, will_migrate
+from pyswarm.rules.volumes.backup_rules import attach_request
 from pyswarm.rules.volumes.kept_data import is_unfinished, kept_name, lifetime
 from pyswarm.specs import ServiceSpec
 
@@ -56,7 +57,7 @@ RETRY_DELAYS = (1.0, 2.0, 4.0, 8.0, 15.0, 30.0, 60.0)
 UNFINISHED_LIFETIME = 300.0
 """Seconds after which the copies of a cancelled checkpoint are deleted."""
 
-Ask = Callable[[str, CheckpointVolumes, float], Awaitable[Nothing | PyswarmError]]
+Ask = Callable[[str, NodeRequest[Nothing], float], Awaitable[Nothing | PyswarmError]]
 """Sends a request to a node, and waits at most that many seconds for its result or error."""
 
 
@@ -95,7 +96,7 @@ class Checkpoints:
                 return
             budget = LAST_RESORT if plan.insists_on(batch) else budget
             request = replace(_request(batch, dict.fromkeys(names_of(batch), ""), budget), dry_run=True)
-            answer = await self.ask(batch[0].node_id, request, SURVEY_TIME)
+            answer = await self._ask_about(batch, request, SURVEY_TIME)
             if isinstance(answer, NoSpace):
                 refusals.update(dict.fromkeys(names_of(batch), str(answer)))
 
@@ -151,7 +152,7 @@ class Checkpoints:
             await asyncio.sleep(delay)
             kept = await self.controller.submit(partial(_reserve, batch))
             deadline = self.clock.monotonic() + budget.seconds
-            answer = await self.ask(batch[0].node_id, _request(batch, kept, budget), budget.seconds)
+            answer = await self._ask_about(batch, _request(batch, kept, budget), budget.seconds)
             if not isinstance(answer, PyswarmError):
                 now = self.clock.now()
                 attempt.saved |= {v.spec.name: describe_volume(v, now, kept=kept[v.spec.name]) for v in batch}
@@ -164,6 +165,16 @@ class Checkpoints:
             await self.controller.submit(partial(_discard, kept.values()))
             if is_late or not isinstance(answer, Unavailable):
                 return
+
+    async def _ask_about(
+        self, batch: Batch, request: CheckpointVolumes, seconds: float
+    ) -> Nothing | PyswarmError:
+        cluster = await self.controller.read(lambda view: view.settings)
+        for volume in (volume for volume in batch if volume.node_path):
+            answer = await self.ask(volume.node_id, attach_request(volume, cluster), seconds)
+            if isinstance(answer, PyswarmError):
+                return answer
+        return await self.ask(batch[0].node_id, request, seconds)
 
 
 def _request(batch: Batch, kept: Mapping[str, str], budget: Budget) -> CheckpointVolumes:

@@ -61,6 +61,12 @@ def is_recorded(volumes: Iterable[Volume], stack: str, path: str) -> bool:
     return any(is_within(path, volume.node_path) for volume in own)
 
 
+def has_stand_in(volume: Volume, directories: Iterable[Volume]) -> bool:
+    """Return whether the volume has `o: bind`, and is saved through the record of its directory."""
+    device = bound_device(volume.spec.driver)
+    return bool(device) and is_recorded(directories, stack_of(volume), device)
+
+
 def list_wanted_paths(specs: Sequence[ServiceSpec]) -> set[str]:
     """Return the paths that these services write to, and that none of them keeps out of the backups."""
     paths = written_paths(mount for spec in specs for mount in spec.task.container.mounts)
