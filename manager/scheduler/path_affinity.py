@@ -9,11 +9,13 @@ from dataclasses import replace
 
 from manager.core.state import Changed, Key, Plan, View
 from pyswarm.identity.one_off import ONE_OFF_LABEL
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.identity.workloads import STAYS_WITH_NODE_PATHS
 from pyswarm.objects import Service, Task, TaskState, Volume
 from pyswarm.rules.tasks.constraints import node_matches, parse_all
-from pyswarm.rules.tasks.states import age_order, live, running
+from pyswarm.rules.tasks.states import age_order, live, lost, running
 from pyswarm.rules.volumes.data_loss import tying_paths
+from pyswarm.rules.volumes.directories import is_recorded
 from pyswarm.specs import TaskSpec
 
 
@@ -27,6 +29,8 @@ class PathRecorder:
         if isinstance(before, Service) and isinstance(after, Service):
             is_changed = before.spec != after.spec or before.contents != after.contents
             return (("service", after.id),) if is_changed else ()
+        if isinstance(before, Volume) and isinstance(after, Volume) and after.node_path:
+            return self.everything(view) if before.node_id != after.node_id else ()
         return ()
 
     def everything(self, view: View) -> Iterable[Key]:
@@ -74,7 +78,17 @@ def _path_nodes(view: View, service: Service) -> dict[str, str]:
     )
     for task in sorted(tasks, key=lambda task: (live(task), age_order(task)))[-1:]:
         nodes.update(dict.fromkeys(paths_of(view, service, task.spec), task.node_id))
+    nodes = {path: _follow_restore(view, service, path, node_id) for path, node_id in nodes.items()}
     return {path: nodes[path] for path in sorted(paths) if path in nodes}
+
+
+def _follow_restore(view: View, service: Service, path: str, node_id: str) -> str:
+    """Return the node on which a lost node's directory has been restored, or else `node_id`."""
+    for directory in view.directories() if lost(view.node(node_id)) else ():
+        has_left = any(copy.was_home and copy.node_id == node_id for copy in directory.replaced_copies)
+        if has_left and is_recorded([directory], stack_of(service), path):
+            return directory.node_id
+    return node_id
 
 
 def _started(task: Task) -> bool:

@@ -159,6 +159,11 @@ class PathCommands:
         return {}
 
     async def _survey_files(self, request: ask.SurveyFiles, exchange: Exchange) -> ask.SurveyedFiles:
+        path = await in_thread(self._moves.real_path, request.name)
+        if path and not await asyncio.to_thread(path.is_dir):
+            if not await asyncio.to_thread(path.exists):
+                raise NotFound(f"{path} does not exist")
+            return ask.SurveyedFiles(has_database=False, changed_at=0.0, is_bound_file=True)
         return await asyncio.to_thread(lambda: survey_tree(self._moves.data(request.name).resolve()))
 
     async def _fill(self, request: ask.FillVolume, exchange: Exchange) -> ask.Nothing:

@@ -228,7 +228,7 @@ class VolumeMoves:
 
     def _copy_bound_files(self, names: Iterable[str]) -> None:
         for name in names:
-            if (path := self._real_path(name)) and not path.is_dir():
+            if (path := self.real_path(name)) and not path.is_dir():
                 directories.copy_file(path, self._store.data(name))
 
     def attach(self, name: str, path: str, destination: str) -> None:
@@ -237,7 +237,8 @@ class VolumeMoves:
         real = directories.resolve(path, written=self.readers.list_written_paths(), own=own)
         self._store.put(LocalVolume(name=name, node_path=path, real_path=str(real)))
 
-    def _real_path(self, name: str) -> Path | None:
+    def real_path(self, name: str) -> Path | None:
+        """Return the node's directory or file that a volume stands for. Blocks."""
         with suppress(NotFound):
             if path := self._store.describe(name).real_path:
                 return Path(path)
@@ -464,7 +465,7 @@ class VolumeMoves:
             for name, volume in volumes.items():
                 mark_generation(self._root / name, from_json(volume.get("generation")), volume["inode"])
             # Only a directory's copy is likely to fail, and no volume has changed by then.
-            for name in sorted(volumes, key=lambda name: self._real_path(name) is None):
+            for name in sorted(volumes, key=lambda name: self.real_path(name) is None):
                 self._swap(name, volumes[name]["inode"])
             for name, volume in volumes.items():
                 self._settle(name, volume["labels"], plan["copied"])
@@ -483,7 +484,7 @@ class VolumeMoves:
         data, arriving = home / "_data", home / "arriving"
         if not presence.exists(arriving):
             return
-        if path := self._real_path(name):
+        if path := self.real_path(name):
             if arriving.stat().st_ino == inode:
                 directories.replace_content(path, arriving, home / "replaced")
                 mounts.exchange(arriving, data)  # the generation's mark names this inode

@@ -79,10 +79,15 @@ def _plan_stack(view: View, stack: str, plan: Plan) -> None:
 
 
 def _list_reports(view: View, services: Sequence[Service]) -> Iterator[tuple[_Place, MountContent]]:
-    """Yield what the services' tasks have found in directories on their nodes' own disks, the newest last."""
+    """Yield what the services' tasks have found in directories on their nodes' own disks, the newest last.
+
+    A node that is down does not count, because its directory may have been restored on another."""
     binding = (service for service in services if written_paths(service.spec.task.container.mounts))
     tasks = (
-        task for service in binding for task in view.tasks_of_service(service.id) if view.node(task.node_id)
+        task
+        for service in binding
+        for task in view.tasks_of_service(service.id)
+        if view.is_ready(task.node_id)
     )
     for task in sorted(tasks, key=age_order):
         paths = {clean_path(mount.target): written_path(mount) for mount in task.spec.container.mounts}

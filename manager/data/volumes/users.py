@@ -13,6 +13,7 @@ from manager.scheduler.filters import node_reason, reason_against, request_of
 from manager.scheduler.usage import Usage, volumes_of
 from manager.tasks.records import blank_task
 from pyswarm.identity.mentions import about, mention
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.identity.workloads import RUN, workload_of
 from pyswarm.objects import (
     SLOT_OF_LABEL,
@@ -27,7 +28,7 @@ from pyswarm.objects.volume_operations import Restore
 from pyswarm.plumbing.grouping import group_by
 from pyswarm.rules.tasks.constraints import meets_placement
 from pyswarm.rules.tasks.states import age_order, awaited_disk, holds_resources, live, lost
-from pyswarm.rules.volumes.directories import is_writing
+from pyswarm.rules.volumes.directories import is_recorded, is_writing
 from pyswarm.rules.volumes.volume_groups import connected
 from pyswarm.status import reasons
 from pyswarm.status.codes import Code
@@ -224,7 +225,13 @@ def _refusal(view: View, node: Node, tasks: Sequence[Task]) -> str | None:
         remaining = tuple(
             each for each in request.namespace_owners if all(each[0] != t.service_name for t in tasks)
         )
-        request = replace(request, volumes=(), stopping=frozenset(), namespace_owners=remaining)
+        # A lost node's directory is restored where the volumes go.
+        paths = tuple(
+            (path, node_id)
+            for path, node_id in request.paths
+            if not (lost(view.node(node_id)) and is_recorded(view.directories(), stack_of(task), path))
+        )
+        request = replace(request, volumes=(), paths=paths, stopping=frozenset(), namespace_owners=remaining)
         if refusal := reason_against(request, node, usage):
             cause = _quote_refusal(task, refusal)
             return phrase(

@@ -1,6 +1,6 @@
 """Plans what a stack's restore does to its volumes, from the cluster's records. Does no I/O."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 from datetime import UTC
 
@@ -21,6 +21,7 @@ from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.identity.stack_names import member_name, stack_labels, stack_of
 from pyswarm.objects import SLOT_OF_LABEL, Volume
+from pyswarm.objects.anonymous_volumes import is_within
 from pyswarm.rules.backups.choice import Goal, Past
 from pyswarm.rules.backups.sources import Candidate, Choice, choose_data
 from pyswarm.rules.backups.times import format_time
@@ -28,6 +29,7 @@ from pyswarm.rules.data.contents import contents_of_service, holds_database
 from pyswarm.rules.data.versions import server_of
 from pyswarm.rules.tasks.states import lost
 from pyswarm.rules.volumes.backup_rules import exclusion
+from pyswarm.rules.volumes.directories import has_stand_in, is_recorded
 from pyswarm.rules.volumes.generations import generation_of
 from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.rules.volumes.volume_writers import mounts_volume
@@ -35,7 +37,13 @@ from pyswarm.specs import ContainerSpec, ServiceSpec, TaskSpec
 
 
 def plan_data(
-    view: View, past: Past, goal: Goal, request: PlanRestoreRequest, *, takes_all: bool = False
+    view: View,
+    past: Past,
+    goal: Goal,
+    request: PlanRestoreRequest,
+    *,
+    is_admin: bool,
+    takes_all: bool = False,
 ) -> Choice:
     """Return what happens to all data of the stack, in the order of its names. `view` has the restored services.
 
@@ -48,15 +56,19 @@ def plan_data(
     # The undone command may have replaced a volume that only its own code used.
     if goal.point and goal.is_undo and not goal.point.is_removal:
         used |= {entry.name: own[entry.name] for entry in goal.point.volumes if entry.name in own}
-    candidates = [
-        _describe_candidate(view, volume, used) for volume in used.values() if is_on_one_node(volume)
+    only = tuple(own) if takes_all else _resolve_names(stack, request.only, own)
+    directories = [
+        volume
+        for volume in used.values()
+        if volume.node_path and is_admin and _can_replace_directory(view, volume, goal, only)
     ]
+    restorable = [v for v in used.values() if v in directories or (is_on_one_node(v) and not v.node_path)]
+    candidates = [_describe_candidate(view, volume, used) for volume in restorable]
     found = (
         content for service in contents.services_of(view, stack) for content in contents_of_service(service)
     )
     databases = {content.source for content in found if holds_database([content])}
-    binds = [omission.name for omission in list_binds(view, stack)]
-    only = tuple(own) if takes_all else _resolve_names(stack, request.only, own)
+    binds = [bind.name for bind in list_binds(view, stack) if not _is_within_any(bind.name, directories)]
     request = replace(request, only=only, excluded=_resolve_names(stack, request.excluded, own))
     choice = choose_data(past, goal, candidates, request, has_other_database=not databases.isdisjoint(binds))
 
@@ -69,6 +81,8 @@ def plan_data(
     staying: dict[str, StayingData] = {}
     for name, volume in own.items():
         has_data = volume.node_id or volume.scattered or volume.spec.driver.options
+        if (volume.node_path and volume not in directories) or has_stand_in(volume, directories):
+            continue  # its path has an entry
         if has_data and name not in replaced and name not in completed:
             cause = _find_cause(view, goal, volume) if name in used else "unused"
             data = choice.staying.get(name) or StayingData(title=name, cause=cause)
@@ -77,6 +91,23 @@ def plan_data(
     staying |= {name: StayingData(title=name, cause="foreign") for name in sorted(mounted - own.keys())}
     staying |= {path: StayingData(title=path, cause="bind") for path in binds}
     return Choice(replaced, completed, staying, choice.keeps_code)
+
+
+def _can_replace_directory(view: View, directory: Volume, goal: Goal, named: Collection[str]) -> bool:
+    """Return whether restoring a node's directory harms no other data at its path."""
+    stack, path = stack_of(directory), directory.node_path
+    if lost(
+        view.node(directory.node_id)
+    ):  # it goes to another node, whose replica may have its own files there
+        others = (v for v in view.directories() if v.id != directory.id and v.meta.created_at < goal.at)
+        return not is_recorded(others, stack, path)
+    neighbours = (v for v in view.directories() if v.node_id == directory.node_id and stack_of(v) != stack)
+    is_shared = any(is_within(other.node_path, path) and not other.is_unused for other in neighbours)
+    return directory.spec.name in named or not is_shared
+
+
+def _is_within_any(path: str, directories: Iterable[Volume]) -> bool:
+    return any(is_within(path, directory.node_path) for directory in directories)
 
 
 def _resolve_names(stack: str, names: Iterable[str], own: Mapping[str, Volume]) -> tuple[str, ...]:

@@ -108,7 +108,7 @@ class RestoreService:
             return "database"
         # On a database that still serves, the app may delete more files until the switch.
         has_all = request.is_plain and survey["changed_at"] < files.at - CLOCK_SKEW
-        return "newest" if has_all else None
+        return "newest" if has_all or survey.get("is_bound_file") else None
 
     async def download(self, request: DownloadRequest, peer: Peer) -> AsyncGenerator[DownloadProgress]:
         stack = request.code.stack

@@ -78,11 +78,14 @@ def plan_restore(
         return code, notes
 
     code, notes = stage(definition)
-    choice = plan_data(view, past, goal, request, takes_all=takes_all)
+    choice = plan_data(view, past, goal, request, is_admin=access.everything, takes_all=takes_all)
     if keeps_code := bool(choice.keeps_code and present):
         tx.undo(mark)
         code, notes = stage(present or definition)
-        choice, warnings = plan_data(view, past, goal, request, takes_all=takes_all), []
+        choice, warnings = (
+            plan_data(view, past, goal, request, is_admin=access.everything, takes_all=takes_all),
+            [],
+        )
     after, new_values = _read_specs(view, stack), inputs_of(view, factory, stack).variables
     if request.goal == "checkpoint":
         warnings += _describe_other_attempts(past, goal)

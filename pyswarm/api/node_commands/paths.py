@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 from dataclasses import field
-from typing import TypedDict
+from typing import NotRequired, TypedDict
 
 from pyswarm.api.node_commands.request import NodeRequest, Nothing
 from pyswarm.plumbing.message import dataclass
@@ -119,6 +119,8 @@ class SurveyedFiles(TypedDict):
     """Whether a file's name, or a lock on one, suggests a database of any kind."""
     changed_at: float
     """When a directory last changed. No file has been deleted since."""
+    is_bound_file: NotRequired[bool]
+    """Whether the volume stands for a single file of the node, and that exists."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

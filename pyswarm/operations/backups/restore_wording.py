@@ -37,7 +37,7 @@ _STAYING: Mapping[StayingCause, str] = {
     "unchanged": "it was not replaced",
     "unused": "the restored services do not use it",
     "foreign": "it is not the stack's own",
-    "bind": "it is a directory of its node, which has no backups",
+    "bind": "it is a node's directory that has no backups, is shared with another stack, or needs an administrator",
     "lost": "it has no backup, and its services wait for its node, which is down",
 }
 

@@ -189,12 +189,12 @@ def test_the_plan_says_that_the_database_does_not_fit(shop, project):
     assert specs(shop)["shop_web"].task.container.image == pinned(2)
 
 
-def test_the_plan_says_that_a_nodes_directory_gets_none(swarm, project):
+def test_the_plan_says_that_a_directory_on_shared_storage_gets_none(swarm, project):
     write_shop(project, service(1), postgres(16, f"/srv/db:{DATA}"))
     run(swarm, "deploy")
     report_content(swarm, "shop_db", DATA, POSTGRES_16)
     write_shop(project, service(2), postgres(16, f"/srv/db:{DATA}"))
-    assert run(swarm, "stack plan").count("/srv/db: it is a node's directory") == 1
+    assert run(swarm, "stack plan").count("/srv/db: no task has found it on a node's own disk") == 1
     write_shop(project, hooked(2), postgres(16, f"/srv/db:{DATA}"))
     assert RISK in run(swarm, "deploy", 1)
 

@@ -55,6 +55,13 @@ def list_running(stage):
     return sorted(task.service_name for task in stage.view.tasks() if running(task))
 
 
+def replace_directory(stage, action):
+    volumes = (stage.view.directories()[0].spec.name,)
+    request = ReplacementRequest(action=action, id="first000", stack="shop", volumes=volumes)
+    stage._change(lambda tx: stage_replacement(tx, Subject("shop"), request))
+    stage.tick(10)
+
+
 @pytest.fixture
 def stage():
     return Stage("node n1")
@@ -75,7 +82,11 @@ DEVICE = Driver(name="local", options={"type": "none", "o": "bind", "device": "/
         ([bind(path) for path in ("/", "/var/lib", "/var/log/app", "/usr/bin/docker", "/etc/app")], {}, []),
         ([bind("/etc/app"), bind("/etc")], {"database": POSTGRES}, ["/etc/app"]),
         ([bind("/srv/db")], {"labels": {"pyswarm.backup": "false"}}, []),
-        ([bind("/srv"), bind("/srv/db")], {"labels": {"pyswarm.bind.no-backup": '["/srv"]'}}, ["/srv/db"]),
+        (
+            [bind("/srv"), bind("/srv/db")],
+            {"labels": {"pyswarm.bind.no-backup": '["/mnt/srv"]'}},
+            ["/srv/db"],
+        ),
     ],
 )
 def test_only_written_data_on_the_nodes_own_disk_is_recorded(stage, mounts, options, recorded):
@@ -112,18 +123,26 @@ def test_a_replacement_stops_every_writer_and_no_other_service(stage):
     start(stage, "files_browser", bind("/srv"))
     start(stage, "other_app", bind("/srv/dbx"), bind("/"))
 
-    def send(action):
-        request = ReplacementRequest(
-            action=action, id="first000", stack="shop", volumes=(directory.spec.name,)
-        )
-        stage._change(lambda tx: stage_replacement(tx, Subject("shop"), request))
-        stage.tick(10)
-
-    send("begin")
+    replace_directory(stage, "begin")
     assert list_running(stage) == ["other_app"]
-    send("commit")
+    replace_directory(stage, "commit")
     assert list_running(stage) == ["files_browser", "other_app", "shop_db"]
     assert record(stage, directory.spec.name).replaced_at
+
+
+def test_a_service_follows_its_lost_nodes_directory(stage):
+    start(stage, "shop_db", bind("/srv/db"), database=POSTGRES, has_content=True)
+    service = stage.view.service_named("shop_db")
+    stage._put(replace(service, contents=stage.view.tasks_of_service(service.id)[0].status.contents))
+    stage.do("node n2", "down n1")
+    stage.tick(600)
+    assert not any(task.node_id == "n2" for task in stage.view.tasks())
+
+    replace_directory(stage, "begin")
+    replace_directory(stage, "commit")
+    stage.tick(60)
+    assert [volume.node_id for volume in stage.view.directories()] == ["n2"]
+    assert any(task.node_id == "n2" and running(task) for task in stage.view.tasks())
 
 
 @pytest.mark.parametrize("stack", ["shop", ""])
