@@ -106,6 +106,10 @@ test-recovery: deps-dev .venv/installed-dev
 RESTIC_TESTS = $(PYTEST) -q -n $(WORKERS) tests/integration/test_backup_*.py tests/integration/test_volume_backup.py \
 	tests/integration/test_postgres_log.py tests/integration/test_restore_point_files.py $(ARGS)
 
+test-restic-short: deps-dev .venv/installed-dev
+	scripts/with-debian-program.sh restic trixie $(PYTEST) -q -k "after_a_loss or its_parents" \
+		tests/integration/test_backup_destinations.py tests/integration/test_restore_point_files.py $(ARGS)
+
 test-restic: deps-dev .venv/installed-dev
 	scripts/with-debian-program.sh restic bookworm $(RESTIC_TESTS)
 	scripts/with-debian-program.sh restic trixie $(RESTIC_TESTS)

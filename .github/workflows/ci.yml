@@ -38,7 +38,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [test-crun, test, test-alone, test-long]
+        target: [test-crun, test-restic-short, test, test-alone, test-long]
     steps:
       - uses: actions/checkout@v5
         with:

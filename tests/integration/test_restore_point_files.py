@@ -6,6 +6,7 @@ import os
 import sqlite3
 import stat
 from contextlib import closing, nullcontext
+from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -15,6 +16,7 @@ from node_agent.commands.point_files import PointFileCommands
 from node_agent.storage.tree_copy import copy_tree
 from node_agent.volumes.backup import BackupJob, VolumeBackups, backups_of
 from node_agent.volumes.kept import KeptVolumes
+from node_agent.volumes.point_files.backup_files import BackupFiles
 from node_agent.volumes.store import LocalVolume, VolumeStore, remove_tree
 from pyswarm.api import node_commands as ask
 from pyswarm.errors import Invalid, NoSuchFile
@@ -129,6 +131,21 @@ async def test_the_backups_with_a_file_are_found(node):
         assert (await node.ask(ask.FindInBackups(**node.repository, path=path)))[0] == backups
     with pytest.raises(NoSuchFile):
         await node.list(second, ODD)
+
+
+@pytest.mark.extended
+async def test_a_missing_dump_is_found_in_an_earlier_backup(node, tmp_path):
+    async def write_dump(directory, meter):
+        (directory / "db").write_text("rows")
+
+    repository = backups_of(ask.ListBackups(**node.repository))
+    job = BackupJob(repository=repository, data=node.data, expects_repository=False)
+    (first,) = await node.backups.save([replace(job, write_dumps=write_dump)], nullcontext)
+    await node.backups.save([job], nullcontext)
+    with pytest.raises(NoSuchFile, match=f"--snapshot {first[:8]}"):
+        await BackupFiles(node.backups, tmp_path / "restic").extract(
+            repository, "latest", "db", None, dump=True
+        )
 
 
 async def test_only_what_differs_is_overwritten_and_that_can_be_undone(node):
