@@ -364,7 +364,7 @@ DATA_MUTANTS = {
         "make_commands_due",
         _always(()),
         "schema:",
-        History(("cluster backups", "pre_deploy"), (Step(deploy_slow_migration), Step(restore, 3))),
+        History(("cluster backups", "pre_deploy"), (Step(deploy_slow_migration), Step(restore, 4))),
     ),
     "a deploy fails while it waits for its own copy": Mutant(
         progress,

@@ -63,6 +63,7 @@ def restore(team: Team, rng: Random):
         moment = next(snapshot.time for snapshot in storage.snapshots if snapshot.id.startswith(chosen[1]))
         saved = {snapshot.volume: snapshot.rows for snapshot in storage.snapshots if snapshot.time == moment}
         _check_replaced(team, {volume: saved[volume]} if "--only" in flags else saved, began)
+    if result.code == 0 and "--detach" not in flags:  # also from a checkpoint
         _check_schema(team, served)
     return True
 
