@@ -176,7 +176,7 @@ class Shop:
 
         def copy() -> None:
             self._scratch.mkdir()
-            subprocess.run(["cp", "-a", "--parents", *self._volumes, self._scratch], check=True)
+            subprocess.run(["cp", "-a", *(data.parent for data in self._volumes), self._scratch], check=True)
             subprocess.run(["sync", "--file-system", self._scratch], check=True)
 
         def deploy() -> None:

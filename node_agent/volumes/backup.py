@@ -6,7 +6,6 @@ can be on S3, on an SFTP server or in a directory. Old backups are deleted accor
 
 import asyncio
 import json
-import re
 from collections import Counter, defaultdict
 from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Iterable, Mapping, Sequence
 from contextlib import AsyncExitStack, aclosing, asynccontextmanager, contextmanager
@@ -27,6 +26,7 @@ from node_agent.volumes.backup_listing import (
     Entry,
     Listing,
     draft_tag,
+    find_size,
     has_predecessor,
     select_own,
     select_visible,
@@ -64,7 +64,6 @@ DUMPS = "dumps"
 """The directory beside a backup's `MIRROR` that has its database dumps, each under its service's name."""
 _MAX_UPLOADS = 2
 """How many restics of a node write to one repository at once. Each holds its index in memory."""
-_FULL_ID = re.compile("[0-9a-f]{64}")
 _Access = tuple[str, str]
 """A repository's location and secret."""
 
@@ -426,13 +425,11 @@ class VolumeBackups:
             yield directory / MIRROR
 
     async def _choose_and_measure(self, repository: Repository, snapshot: str) -> tuple[Backup, int]:
-        """Return the backup and its size in bytes. Each restic command first derives the key, which takes about half a
-        second, so the two commands run together if `snapshot` is a full id."""
-        if not _FULL_ID.fullmatch(snapshot):
-            backup = choose_backup(await self.list(repository), snapshot, repository.series)
-            return backup, await self._size(repository, backup["id"])
-        async with run_concurrently(self._size(repository, snapshot)) as (size,):
-            return choose_backup(await self.list(repository), snapshot, repository.series), await size
+        """Return the backup and its size in bytes."""
+        listing = await self._list_snapshots(repository, "--tag", repository.volume)
+        backup = choose_backup(select_visible(listing, repository), snapshot, repository.series)
+        size = find_size(listing, repository.volume, backup["id"])
+        return backup, await self._size(repository, backup["id"]) if size is None else size
 
     async def _size(self, repository: Repository, id: str) -> int:
         stats = await self._run(repository, Path("/"), "stats", "--no-lock", "--json", id)

@@ -1,5 +1,6 @@
 """Reads restic's list of snapshots as volumes' backups, by the tags that each backup gets."""
 
+import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -17,6 +18,8 @@ with a volume name, which never contains one.
 """
 CHECKSUM = "pyswarm:checksum="
 """Prefix of the tag that holds the checksum of the content passed to restic."""
+SIZE = "pyswarm:size="
+"""Prefix of the tag that holds the bytes which a restore writes. Backups of 0.10.0 lack it."""
 STACK = "pyswarm:stack="
 """Prefix of the tag that holds the volume's stack, in a repository that all stacks share."""
 MEMBER = "pyswarm:member="
@@ -57,6 +60,11 @@ def select_visible(listing: Listing, repository: Repository) -> Sequence[Backup]
 def select_own(listing: Listing, repository: Repository) -> Sequence[Snapshot]:
     tags = {SERIES + id for id in own_ids(repository.series)}
     return [Snapshot.parse(e) for e in listing.get(repository.volume, ()) if not tags.isdisjoint(e["tags"])]
+
+
+def find_size(listing: Listing, volume: str, id: str) -> int | None:
+    (tags,) = (entry["tags"] for entry in listing[volume] if entry["id"] == id)
+    return next((int(tag.removeprefix(SIZE)) for tag in tags if re.fullmatch(f"{SIZE}[0-9]+", tag)), None)
 
 
 def has_predecessor(backups: Sequence[Backup], series: str) -> bool:

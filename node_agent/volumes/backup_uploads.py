@@ -15,8 +15,8 @@ from pathlib import Path
 
 from node_agent.threads import in_thread
 from node_agent.volumes import disk
-from node_agent.volumes.backup_listing import CHECKSUM, HOST, draft_tag
-from node_agent.volumes.checksums import FileHashes
+from node_agent.volumes.backup_listing import CHECKSUM, HOST, SIZE, draft_tag
+from node_agent.volumes.checksums import Content, FileHashes
 from node_agent.volumes.copy import VolumeSender
 from node_agent.volumes.mirror import MIRROR, Mirror
 from node_agent.volumes.programs import jailed, wait_for_success
@@ -51,7 +51,7 @@ class Source:
     directory: Path
     """A scratch directory, in which restic runs."""
     others: Sequence[str]
-    """The names in `directory` that the backup has beside the volume."""
+    """The directories of files in `directory` that the backup has beside the volume."""
     state: Path
     """The agent's directory."""
     meter: Meter
@@ -83,14 +83,14 @@ class Upload(ABC):
     async def finish(self) -> str:
         """Return the id of the backup, once it is complete."""
 
-    async def _hash_first(self, tree: Path, listing: Path) -> str:
-        """Hash what has changed since the last backup, and return the checksum."""
+    async def _hash_first(self, tree: Path, listing: Path) -> Content:
+        """Hash what has changed since the last backup."""
         self._parent = await in_thread(self._hashes.load, self._record)
         is_exact = await in_thread(disk.filesystem_type, self._source.data) in _EXACT_TIMES
         content = await self._hashes.update(tree, listing, self._began, read_all=not is_exact)
         if content.has_hidden_change:
             self._parent = None
-        return content.checksum
+        return content
 
     async def _skipping_unchanged(self, upload: Callable[[str], Awaitable[str]]) -> str:
         if self._parent:
@@ -98,10 +98,16 @@ class Upload(ABC):
                 return await upload(f"--parent={self._parent}")
         return await upload("--force")
 
-    async def _save(self, moment: datetime, tags: Sequence[str], *options: str) -> str:
+    async def _save(self, moment: datetime, tags: Sequence[str], content: Content, *options: str) -> str:
+        size = content.size + await in_thread(self._measure_others)
+        tags = [*tags, CHECKSUM + content.checksum, f"{SIZE}{size}"]
         at = f"--time={moment:%Y-%m-%d %H:%M:%S.%f}"
         output = await self._back_up(tags, at, *options, MIRROR, *self._source.others)
         return str(json.loads(output.strip().splitlines()[-1])["snapshot_id"])
+
+    def _measure_others(self) -> int:
+        directories = (self._source.directory / name for name in self._source.others)
+        return sum(file.stat().st_size for directory in directories for file in directory.iterdir())
 
     async def _back_up(self, tags: Sequence[str], *arguments: str) -> str:
         meter, options = self._source.meter, (f"--tag={tag}" for tag in tags)
@@ -138,10 +144,10 @@ class CopyUpload(Upload):
     async def finish(self) -> str:
         assert self._labels is not None, "`capture` comes first"
         moment, tags = self._labels
-        tags = [*tags, CHECKSUM + await self._hash_first(self._mirror.tree, self._mirror.listing)]
+        content = await self._hash_first(self._mirror.tree, self._mirror.listing)
         # Each copy has new inodes and ctimes.
         snapshot = await self._skipping_unchanged(
-            lambda parent: self._save(moment, tags, parent, "--ignore-inode", "--ignore-ctime")
+            lambda parent: self._save(moment, tags, content, parent, "--ignore-inode", "--ignore-ctime")
         )
         await in_thread(self._remember, snapshot)
         return snapshot
@@ -200,9 +206,7 @@ class LiveUpload(Upload):
         await self._mark_changed_files()
         async with self._sender.prepare_pass("1", in_use=False):
             content = await self._hashes.update(self._source.data, self._listing, self._began)
-        self._snapshot = await self._save(
-            moment, [*tags, CHECKSUM + content.checksum], f"--parent={self._parent}"
-        )
+        self._snapshot = await self._save(moment, tags, content, f"--parent={self._parent}")
 
     async def finish(self) -> str:
         assert self._snapshot is not None, "`capture` comes first"

@@ -33,8 +33,10 @@ _LIST = rf"""
 set -e
 {_METADATA} > "$2/metadata"
 sed -zn '/^[0-9]* f /p' "$3" | {_SORT} --field-separator=' ' --key=9 > "$2/files"
+cut -z -d' ' -f1,6 "$2/files" | {_SORT} --unique | tr '\0' '\n' | awk '{{ size += $2 }} END {{ printf "%.0f", size }}'
 """
-"""A script that writes the first part of the checksum's input, and sorts a sender's regular files by name."""
+"""A script that writes the first part of the checksum's input, sorts a sender's regular files by name, and prints their
+size. Hard links count once."""
 _CHUNK = 1 << 20
 
 
@@ -55,6 +57,7 @@ class _File(NamedTuple):
 @dataclass(frozen=True, slots=True)
 class Content:
     checksum: str
+    size: int
     has_hidden_change: bool
     """Whether a file has new content, but the size and mtime that it had before."""
 
@@ -88,13 +91,13 @@ class FileHashes:
         """Hash the changed files of `tree`, which is a volume or its copy. Raises Invalid if one cannot be read.
 
         `listing` is a sender's list of the volume's files, and `began` is `Pass.began` of its last flush."""
-        await shell(_LIST, tree, self._work, listing)
+        size = int(await shell(_LIST, tree, self._work, listing))
         try:
-            return await in_stoppable_thread(partial(self._update, tree, began, read_all))
+            return await in_stoppable_thread(partial(self._update, tree, size, began, read_all))
         except OSError as error:
             raise Invalid(f"cannot compute the backup's checksum: {error}") from None
 
-    def _update(self, tree: Path, began: int, read_all: bool, stop: threading.Event) -> Content:
+    def _update(self, tree: Path, size: int, began: int, read_all: bool, stop: threading.Event) -> Content:
         with (self._work / "metadata").open("rb") as metadata:
             checksum = hashlib.file_digest(metadata, lambda: hashlib.blake2b(digest_size=16))
         has_hidden_change, updated = False, self._work / "hashes.new"
@@ -108,7 +111,7 @@ class FileHashes:
                 checksum.update(b"%s  ./%s\0" % (file.hash, name))  # as b2sum prints it
                 output.write(b" ".join(file) + b"\0")
         updated.replace(self._file)
-        return Content(checksum.hexdigest(), has_hidden_change)
+        return Content(checksum.hexdigest(), size, has_hidden_change)
 
     def _pair_with_old(self, began: int) -> Iterator[tuple[bytes, bytes, _File | None]]:
         """Yield the name and the stamp of each listed file, with what was known about that name."""

@@ -15,7 +15,7 @@ from pathlib import Path
 from pyswarm.errors import Invalid
 from pyswarm.host.spooling import spool_directory
 from pyswarm.host.subprocesses import require_program, spawn
-from pyswarm.plumbing.concurrency import both, first_result, run_concurrently, unbroken, within
+from pyswarm.plumbing.concurrency import both, first_result, run_concurrently, unbroken, until_first, within
 from pyswarm.restic.meter import Meter, io_counters
 from pyswarm.rules.backups.secret_file import assignments, check_new_password, without_exports
 from pyswarm.transport import node_proxy
@@ -348,7 +348,10 @@ async def prepare_repository(
     Raises Invalid if an `expected` repository is missing. The error names `command` as the way to start a new one."""
     restic = partial(run_restic, repository, Path("/"), Path("/"), "--no-cache", retry=False)
     try:
-        await restic("unlock")
+        # Each start of restic takes half a second. The comparison needs no lock, and a repair waits for one.
+        async with run_concurrently(repair_index(repository, cache)) as (repair,):
+            await restic("unlock")
+            await until_first(repair)
     except Invalid as error:
         if not is_missing(error):
             raise
@@ -363,7 +366,7 @@ async def prepare_repository(
             check_new_password(repository.secret)
         await restic("init")
     else:
-        await repair_index(repository, cache)
+        repair.result()
 
 
 async def repair_index(repository: Repository, cache: Path | None = None) -> None:
