@@ -3,7 +3,6 @@
     blocks.py pack  SOURCE WORK MANIFESTS COMMAND...        write records to stdout, then exec COMMAND
     blocks.py apply TARGET RESERVE COMMAND...               apply records from stdin, then exec COMMAND
     blocks.py clone SOURCE NAMES TARGET                     reflink files into another tree
-    blocks.py copy  SOURCE WORK TARGET RESERVE              create or update local copies of the large files
 
 A volume transfer is one stream: first these records, which hold the changed blocks, then a tar archive of the other
 files. COMMAND is the tar command that writes or reads that archive. For each large file the sender keeps a manifest,
@@ -233,15 +232,25 @@ def _write(file: int, data: memoryview, offset: int) -> None:
 # ------------------------------------------------------------------------------------------------ local copies
 
 
-def copy_locally(source: Path, work: Path, target: Path, reserve: int) -> None:
-    """Do what `pack` and `apply` do together, for a `target` on this machine that nothing else uses."""
+def copy_locally(
+    source: Path, work: Path, target: Path, reserve: int, is_stopped: Callable[[], bool]
+) -> None:
+    """Do what `pack` and `apply` do together, for a `target` on this machine that nothing else uses.
+
+    It hashes nothing, so the agent calls it in a thread. Raises OSError, also once `is_stopped` returns true."""
+
+    def before_chunk(need: int) -> None:
+        if is_stopped():
+            raise InterruptedError
+        _require_space(target, reserve, need)
+
     for name in read_names(work / "directories"):
         _reset_directory(target, name)
     for name in read_names(work / "large"):
         with _naming_file(name, "copied"), _open_regular(source, name) as file:
             if file is not None:
                 with _open_or_create(target, name) as copy:
-                    _make_equal(file, copy, partial(_require_space, target, reserve))
+                    _make_equal(file, copy, before_chunk)
                     _set_attributes(copy, _attributes(file))
 
 
@@ -256,8 +265,11 @@ def _open_or_create(root: Path, name: bytes) -> Generator[int]:
         yield new
 
 
-def _make_equal(file: int, copy: int, require_space: Callable[[int], None]) -> None:
-    """Reflink a file, or else write the chunks that the copy lacks or that differ. Comparing is faster than writing."""
+def _make_equal(file: int, copy: int, before_chunk: Callable[[int], None]) -> None:
+    """Reflink a file, or else write the chunks that the copy lacks or that differ. Comparing is faster than writing.
+
+    `before_chunk` gets the disk space that each step takes."""
+    before_chunk(0)
     size = os.fstat(file).st_size
     os.ftruncate(copy, size)
     with suppress(OSError):  # no reflinks on this file system
@@ -265,10 +277,11 @@ def _make_equal(file: int, copy: int, require_space: Callable[[int], None]) -> N
         return
     for start, end, is_data in _chunks(file, size):
         if _seek(copy, start, os.SEEK_DATA, size) < end:
+            before_chunk(0)
             if (data := os.pread(file, end - start, start)) != os.pread(copy, end - start, start):
                 _write(copy, memoryview(data), start)
         elif is_data:
-            require_space(end - start)
+            before_chunk(end - start)
             offset = os.lseek(copy, start, os.SEEK_SET)
             # Unlike copy_file_range, sendfile also works between file systems. It returns 0 if the file has shrunk.
             while offset < end and (count := os.sendfile(copy, file, offset, end - offset)):
@@ -489,9 +502,6 @@ def main(arguments: Sequence[str]) -> int:
                 apply(Path(target), int(reserve), 0)
             case ["clone", source, names, target]:
                 clone(Path(source), Path(names), Path(target))
-                return 0
-            case ["copy", source, work, target, reserve]:
-                copy_locally(Path(source), Path(work), Path(target), int(reserve))
                 return 0
             case _:
                 raise ValueError(f"unknown arguments: {arguments}")

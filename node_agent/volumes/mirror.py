@@ -1,7 +1,7 @@
 """Makes a local copy of volumes that are in use, which has their state at one moment.
 
 Most data is copied while the containers run, and the rest while they are paused. `node_agent.volumes.copy` finds the
-changes. No data passes through the agent, and the copy is not synced to the disk."""
+changes. The kernel copies large files and tar the others. The copy is not synced to the disk."""
 
 import asyncio
 import os
@@ -9,10 +9,11 @@ from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from node_agent.threads import in_thread
+from node_agent.threads import in_stoppable_thread, in_thread
 from node_agent.volumes import disk
+from node_agent.volumes.blocks import copy_locally
 from node_agent.volumes.copy import Freeze, Pass, VolumeReceiver, VolumeSender, flush
-from node_agent.volumes.programs import block_program, output
+from pyswarm.errors import Invalid
 from pyswarm.plumbing.concurrency import both, run_all
 
 MIRROR = "volume"
@@ -49,7 +50,12 @@ class Mirror:
         await in_thread((prepared.work / "gone").replace, self._receiver.gone)
         await self._receiver.remove()
         reserve = await in_thread(disk.reserve, self.tree)
-        await output(*block_program("copy", self._data, prepared.work, self.tree, reserve))
+        try:
+            await in_stoppable_thread(
+                lambda stop: copy_locally(self._data, prepared.work, self.tree, reserve, stop.is_set)
+            )
+        except OSError as error:
+            raise Invalid(error.strerror or str(error)) from None
         # tar comes last, because it sets the times of the directories.
         read_end, write_end = os.pipe()
         with open(read_end, "rb") as archive, open(write_end, "wb") as pipe:  # noqa: ASYNC230
