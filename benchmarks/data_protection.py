@@ -1,9 +1,9 @@
 """Time backups, `stack restore` and a deploy's checkpoint against restic and `cp`, while a visitor writes.
 
 `make bench NAME=data_protection ARGS="--megabytes N --rounds N"`, as root. Each size gets a new one-node cluster in
-/var/tmp, whose destination is a local directory. Its stack has PostgreSQL with a table of random bytes, and ten uploaded
-files for each of its megabytes. The visitor adds a row and a file ten times a second. Each floor is one command for both
-volumes, which ignores that they change.
+/var/tmp, whose destination is a local directory. Its stack has PostgreSQL with a table of random bytes, and ten
+uploaded files for each of its megabytes. The visitor adds a row and a file ten times a second. Each floor is one
+command for both volumes, which ignores that they change.
 """
 
 import argparse
@@ -55,7 +55,8 @@ SHOP = {
 FILL = """
 psql --quiet --set=ON_ERROR_STOP=1 <<'SQL'
 CREATE TABLE visits (name text);
-CREATE TABLE orders AS SELECT id, (SELECT string_agg(sha512(int8send(id * 16 + n)), '') FROM generate_series(1, 15) AS n) AS note
+CREATE TABLE orders AS
+SELECT id, (SELECT string_agg(sha512(int8send(id * 16 + n)), '') FROM generate_series(1, 15) AS n) AS note
 FROM generate_series(1, {rows}) AS id;
 VACUUM FREEZE;
 CHECKPOINT;
