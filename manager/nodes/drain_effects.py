@@ -49,7 +49,10 @@ def describe_data(staged: Staged) -> Iterator[Draft]:
         volumes, services, tasks = list(view.volumes()), list(view.services()), list(view.tasks())
         for effect in describe_left_paths(node, volumes, services, list(view.tasks_of_node(node.id))):
             yield Draft(effect.kind, effect.text)
-        stored = sorted((volume for volume in volumes if volume.node_id == node.id), key=display_name)
+        stored = sorted(
+            (volume for volume in volumes if volume.node_id == node.id and not volume.node_path),
+            key=display_name,
+        )
         unused: list[Volume] = []
         for volume in stored:
             name = quote_name(volume)

@@ -5,7 +5,7 @@ bound file is saved through a copy in the volume's own data directory. All calls
 
 import os
 import shutil
-from collections.abc import Iterable, Iterator
+from collections.abc import Generator, Iterable
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -114,7 +114,7 @@ def _overwrite(target: Path, source: Path, name: str) -> None:
 
 
 @contextmanager
-def _pinned(path: Path) -> Iterator[Path]:
+def _pinned(path: Path) -> Generator[Path]:
     """Pin a resolved path, unless a part of it has become a link. Turns the block's OSError into Invalid."""
     try:
         with confined.path_in_root("/", str(path), symlinks=False) as pinned:

@@ -37,7 +37,7 @@ class IdleVolumeDrain:
             home = view.node(volume.node_id)
             if home is None or home.spec.availability != "drain" or not view.is_ready(home.id):
                 continue
-            if volume.id in seen or _busy(view, volume):
+            if volume.id in seen or volume.node_path or _busy(view, volume):
                 continue
             group = move_group(view, volume)
             is_needed = any(

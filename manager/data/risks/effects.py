@@ -47,7 +47,7 @@ def describe_kept_data(staged: Staged) -> Iterator[Draft]:
     is_mounted, owners = mounted_names(removed), {service.spec.name for service in removed}
     going = {volume.id for volume in _list_of_previews(staged)}
     for volume in sorted(staged.view.volumes(), key=display_name):
-        if volume.id in going or volume.is_scratch or is_kept(volume):
+        if volume.id in going or volume.is_scratch or is_kept(volume) or volume.node_path:
             continue
         is_of_stack = stack_of(volume) in staged.removed_stacks
         is_inherited = volume.owner is not None and volume.owner.service in owners

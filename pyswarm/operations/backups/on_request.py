@@ -80,18 +80,18 @@ async def _await_backup(
             volume = await client.get(Volume, volume.id)
     failure = backup_failure(volume.backups)
     if failure is not None and failure.code == Code.PRUNE_FAILED:
-        on_event(Notice(f"volume {volume.spec.name}: {failure.text}", "note"))
+        on_event(Notice(f"volume {display_name(volume)}: {failure.text}", "note"))
     elif failure is not None:
-        raise Conflict(f"volume {volume.spec.name} was not backed up: {failure.text}")
+        raise Conflict(f"volume {display_name(volume)} was not backed up: {failure.text}")
     return volume
 
 
 async def _require_backups(client: Client, volume: Volume) -> None:
     """Raise Conflict if a backup that waits for its turn cannot get one."""
     if backup_settings(volume, (await client.cluster()).spec) is None:
-        raise Conflict(f"volume {volume.spec.name} was not backed up: its backups were turned off")
+        raise Conflict(f"volume {display_name(volume)} was not backed up: its backups were turned off")
     if not volume.node_id or (await client.get(Node, volume.node_id)).status.state == NodeState.DOWN:
-        raise Conflict(f"volume {volume.spec.name} was not backed up: no reachable node has its data")
+        raise Conflict(f"volume {display_name(volume)} was not backed up: no reachable node has its data")
 
 
 async def back_up_cluster(
@@ -155,7 +155,7 @@ async def _back_up_volumes(
             names = ", ".join(map(display_name, alike))
             failures.append(f"{error}. The same applies to {names}" if alike else str(error))
         failures.extend(
-            f"volume {volume.spec.name} was not backed up: {backup_failure(volume.backups)}"
+            f"volume {display_name(volume)} was not backed up: {backup_failure(volume.backups)}"
             for volume in others
             if volume not in (*done, *alike)
         )

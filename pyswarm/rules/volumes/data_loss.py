@@ -213,7 +213,7 @@ def drain_notices(
     host, hosts = node.description.hostname, {each.id: each.description.hostname for each in nodes}
     notices: list[str] = []
     mounted = _mounted_volumes(tasks)
-    for volume in kept_data.without_kept(each for each in volumes if each.node_id == node.id):
+    for volume in kept_data.list_ordinary(each for each in volumes if each.node_id == node.id):
         name, users = volume.spec.name, _users(volume, services)
         if volume.owner and name not in mounted and volume.move is None:
             users = ""  # an anonymous volume that was renewed, or whose replica is gone

@@ -239,7 +239,7 @@ ADMIN_VERBS = """
     image.build_in_sandbox image.collect image.ensure image.import image.load image.locate image.send image.tag
     logs.forget
     node.doctor node.judge node.probe node.program node.reboot node.repair node.settings node.take node.upgrade
-    path.copy path.digest path.probe path.waive-disk preview.forget task.commit task.gone
+    path.attach path.copy path.digest path.measure path.probe path.waive-disk preview.forget task.commit task.gone
     volume.trash-removed volume.kept volume.backup-prune
     volume.backup volume.backup-group volume.digest volume.discard volume.keep-replica volume.load volume.measure
     volume.receive volume.restore volume.save volume.send volume.settle volume.settle-group volume.snapshot

@@ -110,6 +110,13 @@ def test_a_directory_is_saved_with_its_services_volumes_but_does_not_move_with_t
     assert move_group(stage.view, wal) == consistency_group(stage.view, wal) == [wal]
 
 
+def test_a_drain_moves_no_directory(stage):
+    start(stage, "shop_db", bind("/srv/db"), Mount(source="wal", target="/wal"))
+    stage.do("scale shop_db 0", "node n2", "availability n1 drain")
+    stage.tick(60)
+    assert [volume.node_id for volume in (*stage.view.directories(), record(stage, "wal"))] == ["n1", "n2"]
+
+
 def test_the_record_ends_with_the_bind(stage):
     start(stage, "shop_db", bind("/srv/db"))
     stage._change(lambda tx: update_service(tx, tx.view.service_named("shop_db"), service_spec("shop_db")))
