@@ -53,8 +53,8 @@ def plan_data(
     members = sorted(view.stack(stack).members(Volume), key=lambda volume: volume.spec.name)
     own = {volume.spec.name: volume for volume in members if _holds_live_data(volume)}
     used = {name: v for name, v in own.items() if any(mounts_volume(spec, v) for spec in specs)}
-    # The undone command may have replaced a volume that only its own code used.
-    if goal.point and goal.is_undo and not goal.point.is_removal:
+    # The undone restore or deploy may have changed a volume that only its own code used.
+    if goal.point and goal.point.kind != "backup" and not goal.point.is_removal:
         used |= {entry.name: own[entry.name] for entry in goal.point.volumes if entry.name in own}
     only = tuple(own) if takes_all else _resolve_names(stack, request.only, own)
     directories = [

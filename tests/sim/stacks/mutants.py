@@ -35,6 +35,7 @@ from manager.releases import (
     steps,
 )
 from manager.releases.git import sources as git_sources
+from manager.releases.restores import data_plans, restore_plans
 from manager.scheduler.scheduler import Scheduler
 from manager.services import desired, scaling
 from manager.services.rollouts import canary, update
@@ -91,9 +92,11 @@ from tests.sim.stacks.previews import deploy_preview, let_previews_expire, remov
 from tests.sim.stacks.recovery_actions import (
     DAY,
     let_data_expire,
+    lose_database_node,
     recover_fully,
     remove_with_volumes,
     roll_back_with_data,
+    undo_restore,
 )
 from tests.sim.stacks.risky_actions import (
     close_port_with_a_crash,
@@ -596,7 +599,35 @@ def _keep_waiting_tasks(context, slot, stop_for_pause=slots._stop_for_pause):
         stop_for_pause(context, slot)
 
 
+_LOST_DATABASE = History(
+    ("known database", "uploads", "named volume", "cluster backups"), (Step(lose_database_node),)
+)
+
+
+def _leave_files(*arguments, choose_data=sources.choose_data, **keywords):
+    return replace(choose_data(*arguments, **keywords), completed={})
+
+
+def _take_everything(past, goal, candidates, request, choose_data=sources.choose_data, **keywords):
+    return choose_data(past, goal, candidates, replace(request, at=int(goal.at)), **keywords)
+
+
 RECOVERY_MUTANTS = {
+    "deleted files stay away": Mutant(
+        data_plans, "choose_data", _leave_files, "refer to missing files", _LOST_DATABASE
+    ),
+    "a loss takes intact data back": Mutant(
+        data_plans, "choose_data", _take_everything, "is intact", _LOST_DATABASE
+    ),
+    "an undo migrates again": Mutant(
+        restore_plans,
+        "_is_exact_undo",
+        _always(False),
+        "migrates the data again",
+        History(
+            ("known database", "pre_deploy"), (Step(deploy), Step(roll_back_with_data), Step(undo_restore))
+        ),
+    ),
     "a waiting replica keeps the undone release": Mutant(
         slots, "_stop_for_pause", _keep_waiting_tasks, "on the data of", _UNDONE_RELEASE
     ),

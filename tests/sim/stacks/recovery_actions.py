@@ -79,6 +79,20 @@ def restore_part(team: Team, rng: Random):
     return True
 
 
+def lose_database_node(team: Team, rng: Random):
+    """Back up, go on writing, lose the database's node, and restore."""
+    if (database := team.outside.database()) is None or team.cluster.lost_nodes():
+        return False
+    for volume in sorted(volume.spec.name for volume in team.own_volumes() if not volume.kept_at):
+        team.run(f"volume backup {volume}")
+    team.terminal.wait(30.0)
+    team.terminal.loop.call_soon(team.recovery.delete_order)
+    team.terminal.loop.call_soon(lambda: team.cluster.lose(database.node.node_id, power=True))
+    team.terminal.wait(60.0)
+    _restore(team, f"stack restore {STACK}")
+    return True
+
+
 def undo_restore(team: Team, rng: Random):
     _restore(team, f"stack restore --undo {STACK}")
 
@@ -217,7 +231,10 @@ def recover_fully(team: Team, rng: Random):
     left = list(team.recovery.list_leftovers())
     require("leftover", not left, f"{left} stay after all faults have ended")
     if _works(team, team.now()):
-        require("leftover", team.outside.database() and team.web_versions(), "the stack stays paused")
+        # The checkpoint before a deploy that adds the database has code without one.
+        has_database = not {f"{STACK}_db", f"{STACK}_store"}.isdisjoint(team.recovery.code_at(team.now()))
+        is_served = team.outside.database() or not has_database
+        require("leftover", is_served and team.web_versions(), "the stack stays paused")
     for point in _list_points(team):
         if point.is_removal and not any(volume.kept for volume in point.volumes):
             continue  # it switches no data
@@ -235,7 +252,11 @@ def _works(team: Team, at: float) -> bool:
 
 RESTORES = {restore_stack: 6, undo_restore: 2, roll_back_with_data: 3}
 UNDOS = {remove_with_volumes: 1.5, remove_without_volumes: 1, undo_volume_removal: 1.5}
-COMMANDS = RESTORES | UNDOS | {restore_part: 1, remove_database_volume: 0.5, refresh_staging: 0}
+COMMANDS = (
+    RESTORES
+    | UNDOS
+    | {restore_part: 1, lose_database_node: 0, remove_database_volume: 0.5, refresh_staging: 0}
+)
 RELEASES = {actions.deploy: 4, actions.deploy_broken: 2}
 ACTIONS = (
     COMMANDS

@@ -51,6 +51,7 @@ class RecoveryModel:
         """What the stack's specs have been, and since when."""
         self._may_lack_files = False
         self._deleted: set[int] = set()
+        self._excused_in_undo: set[int] = set()
         self._excused: set[int] = set()
         """The rows whose files a user has given up."""
 
@@ -63,7 +64,7 @@ class RecoveryModel:
         self._names_gap |= bool(re.search("no backup has the files|_uploads +stays .* no backup", output))
         self._may_lack_files |= bool(_EXCUSES_FILES.search(command) or leaves_database)
         if "writes-lost" in command:  # an undo then brings back the rows without their files
-            self._excused |= self._storage.ledger.with_files
+            self._excused_in_undo |= self._storage.ledger.with_files
 
     def delete_order(self) -> None:
         """Have the app delete its oldest row with that row's file. Not during a backup, which takes the two in turn."""
@@ -144,6 +145,8 @@ class RecoveryModel:
         is_right = code == self.code_at(at) or keeps_code
         require("mix", is_right, f"the data of {self.code_at(at)} gets the code {code}")
         point = next((point for point in self._records(RestorePoint) if point.at == at), None)
+        if point and point.kind == "replaced":
+            self._excused |= self._excused_in_undo
         self.restores.append(Restore(at, scratch, point, code, asked_at, "--undo" in self.command))
         self._exercised.add(f"restore: to a moment of the kind {point and point.kind}")
 

@@ -95,6 +95,13 @@ class Judge:
             yield f"revision {revision.number} does not record {unrecorded}"
         for kind in (StackRevision, GitSource):
             for before, after in staged.changed(kind):
+                if (
+                    before is None
+                    and isinstance(after, StackRevision)
+                    and after.started_at < tx.now
+                    and is_rollback
+                ):
+                    continue  # a removed stack gets its history back
                 if invented := sorted(_read_accepted(after) - _read_accepted(before) - accepted):
                     yield f"{after.id} records {invented}, which {writer} has not accepted"
         for _, source in staged.changed(GitSource):
