@@ -1,7 +1,7 @@
 """Time backups, `stack restore` and a deploy's checkpoint against restic and `cp`, while a visitor writes.
 
-`make bench NAME=data_protection ARGS="--megabytes N --rounds N"`, as root. Each size gets a new one-node cluster in
-/var/tmp, whose destination is a local directory. Its stack has PostgreSQL with a table of random bytes, and ten
+`make bench NAME=data_protection ARGS="--megabytes N --rounds N"`, as root. Each size gets a new one-node cluster on
+an ext4 loop device, which is also the destination. Its stack has PostgreSQL with a table of random bytes, and ten
 uploaded files for each of its megabytes. The visitor adds a row and a file ten times a second. Each floor is one
 command for both volumes, which ignores that they change.
 """
@@ -11,7 +11,6 @@ import json
 import os
 import shutil
 import subprocess
-import tempfile
 import threading
 import time
 from collections.abc import Callable, Generator
@@ -23,7 +22,7 @@ from statistics import median
 
 from benchmarks.databases import DATA, run_in
 from benchmarks.rounds import in_turn
-from node_agent.volumes.disk import filesystem_type
+from benchmarks.volume_freeze import filesystem
 from pyswarm.restic.repository import Repository
 from tests.databases import images
 from tests.databases.servers import SERVER_USER
@@ -249,16 +248,17 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=3)
     options = parser.parse_args()
     for megabytes in options.megabytes:
-        cluster = Cluster(Path(tempfile.mkdtemp(prefix="psdata-", dir="/var/tmp")))
-        print(f"\n== {megabytes} MB on {filesystem_type(cluster.directory)}", flush=True)
-        try:
-            cluster.init()
-            shop = Shop(cluster)
-            shop.create(megabytes)
-            with shop.visitor.visiting():
-                measure(shop, options.rounds)
-        finally:
-            cluster.leave()
+        print(f"\n== {megabytes} MB", flush=True)
+        with filesystem("ext4", (20 * megabytes + 10_000) << 20) as (disk, _):
+            cluster = Cluster(disk)
+            try:
+                cluster.init()
+                shop = Shop(cluster)
+                shop.create(megabytes)
+                with shop.visitor.visiting():
+                    measure(shop, options.rounds)
+            finally:
+                cluster.leave()
     print(f"\nload average {os.getloadavg()[0]:.1f} on {os.cpu_count()} cores")
 
 
