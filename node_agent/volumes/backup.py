@@ -8,7 +8,7 @@ import asyncio
 import json
 from collections import Counter, defaultdict
 from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Iterable, Mapping, Sequence
-from contextlib import AsyncExitStack, aclosing, asynccontextmanager, contextmanager
+from contextlib import ExitStack, aclosing, asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from pathlib import Path
@@ -40,7 +40,7 @@ from node_agent.volumes.store import remove_tree
 from pyswarm.api.node_commands import Backup, BackupsPruned, BackupsRequest, Transfer, Verified
 from pyswarm.errors import Invalid, NoSpace, NotFound
 from pyswarm.plumbing.clock import RandomIds
-from pyswarm.plumbing.concurrency import both, run_all, run_concurrently, unbroken
+from pyswarm.plumbing.concurrency import Background, both, run_all, run_concurrently, unbroken
 from pyswarm.plumbing.grouping import group_by
 from pyswarm.restic.meter import Meter
 from pyswarm.restic.repository import (
@@ -146,6 +146,7 @@ class VolumeBackups:
         self._meters: dict[str, Meter] = {}
         self._opened: dict[_Access, _Opened] = {}
         self._turns = defaultdict[_Access, asyncio.Semaphore](lambda: asyncio.Semaphore(_MAX_UPLOADS))
+        self.deletions = Background()
         self._copied = Counter[str]()
         """The bytes that the temporary copies of each round take."""
 
@@ -248,11 +249,13 @@ class VolumeBackups:
     async def _measure_copy(self, data: Path) -> int:
         return 0 if await asyncio.to_thread(disk.can_clone, data, self._root) else await disk.usage(data)
 
-    async def _make_room(self, need: int) -> None:
+    async def _make_room(
+        self, need: int, purpose: str = "the backup's temporary copy on the home node"
+    ) -> None:
+        if need > await in_thread(disk.available, self._root):
+            await self.deletions.wait()
         if need:
-            await disk.make_space(
-                self._root, need, "the backup's temporary copy on the home node", self._kept
-            )
+            await disk.make_space(self._root, need, purpose, self._kept)
 
     async def _finish(self, job: BackupJob, upload: Upload) -> str:
         async with self._turns[_access(job.repository)]:
@@ -405,7 +408,7 @@ class VolumeBackups:
         self, repository: Repository, backup: Backup, size: int, meter: Meter | None = None, *options: str
     ) -> AsyncGenerator[Path]:
         async with self._scratch(1) as (directory,):
-            await disk.make_space(directory, size, f"the restore of backup {backup['id'][:8]}", self._kept)
+            await self._make_room(size, f"the restore of backup {backup['id'][:8]}")
             if meter:
                 meter.phase, meter.total = "downloading", size
             await self._run(
@@ -444,12 +447,13 @@ class VolumeBackups:
     async def _scratch(self, count: int) -> AsyncGenerator[Sequence[Path]]:
         """Provide `count` temporary directories on the volumes' file system.
 
-        If the agent crashes, the next agent removes them.
+        They are deleted in the background, which takes seconds for many files. If the agent crashes, the next agent
+        removes them.
         """
-        async with AsyncExitStack() as stack:
+        with ExitStack() as stack:
             directories = [self._root / f".{RandomIds().new_id()}.backup" for _ in range(count)]
             for directory in directories:
-                stack.push_async_callback(asyncio.to_thread, remove_tree, directory)
+                stack.callback(lambda path: self.deletions.start(_delete_scratch(path)), directory)
                 await in_thread(directory.mkdir, mode=0o700, parents=True)
             yield directories
 
@@ -469,6 +473,12 @@ async def _capture(tags: Mapping[Upload, Sequence[str]], freeze: Freeze) -> date
         await unbroken(run_all(upload.withdraw() for upload in tags if isinstance(upload, LiveUpload)))
         raise
     return moment
+
+
+async def _delete_scratch(directory: Path) -> None:
+    with suppress(OSError):  # the new name only tells it from a backup that still runs
+        directory = await in_thread(directory.rename, directory.with_suffix(".removed"))
+    await asyncio.to_thread(remove_tree, directory)
 
 
 def _is_real_directory(path: Path) -> bool:

@@ -80,6 +80,7 @@ async def test_a_backup_restores_the_saved_data(tmp_path: Path) -> None:
         await _save(backups, other, data, still, {})
     with pytest.raises(Invalid, match="has no RESTIC_PASSWORD"):
         await backups.list(Repository(to=repository.to, secret="", volume="data"))
+    await backups.deletions.wait()
     assert sorted(each.name for each in (tmp_path / "volumes").iterdir()) == ["data"]
 
 
@@ -185,6 +186,7 @@ async def test_a_group_is_backed_up_at_one_moment_and_verified(tmp_path: Path) -
     await run_restic(repository, tmp_path, tmp_path, "tag", "--set", f"data,{other}", ids[0])
     with pytest.raises(Invalid, match="restores different content"):
         await backups.verify(repository, "latest")
+    await backups.deletions.wait()
     assert not list((tmp_path / "volumes").iterdir())
 
 
@@ -199,6 +201,7 @@ async def test_a_server_that_never_answers_ends_the_backup_before_any_freeze(
             await backups.save(
                 [BackupJob(repository=silent, data=data, expects_repository=False)], pytest.fail
             )
+    await backups.deletions.wait()
     assert not list((tmp_path / "volumes").iterdir())
 
 
