@@ -71,8 +71,8 @@ async def append_data(
         if not volumes:
             return SavedData(images, None, failures)
         entries = await fetch_protection(client, SystemClock().now())
-        saved = await volume_backup.save(client, writer, on_event)
-        return SavedData(images, saved, [*failures, *describe_left_out(entries, saved)])
+        saved, unsaved = await volume_backup.save(client, writer, on_event)
+        return SavedData(images, saved, [*failures, *unsaved, *describe_left_out(entries, saved)])
 
 
 async def _save_state(

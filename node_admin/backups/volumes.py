@@ -9,7 +9,7 @@ from contextlib import aclosing
 
 from node_admin.backups import directories
 from node_admin.backups.images import chunks
-from pyswarm.api.node_commands import LoadVolume, SaveVolume
+from pyswarm.api.node_commands import Frozen, LoadVolume, SaveVolume
 from pyswarm.errors import Conflict
 from pyswarm.objects import Node, NodeState, Volume
 from pyswarm.operations.backups.events import Notice, OnEvent
@@ -47,15 +47,15 @@ async def cluster_view(client: Client) -> View:
     return state.view
 
 
-async def save(client: Client, writer: Writer, on_event: OnEvent) -> Sequence[str]:
+async def save(client: Client, writer: Writer, on_event: OnEvent) -> tuple[Sequence[str], Sequence[str]]:
     """Add the data of every volume that has a home node (the node that stores it) to the backup, and return the
-    volumes' names.
+    volumes' names and their `Frozen.unsaved`.
 
     Volumes that are mounted by the same service are saved from one snapshot. Raises Conflict if a volume's node is
     unreachable.
     """
     homes = {node.id: node for node in await client.nodes()}
-    saved: list[str] = []
+    saved, unsaved = list[str](), list[str]()
     for group in await groups(client):
         name, home = group[0].spec.name, homes.get(group[0].node_id)
         if home is None or home.status.state != NodeState.READY:
@@ -73,12 +73,12 @@ async def save(client: Client, writer: Writer, on_event: OnEvent) -> Sequence[st
         if with_repository:
             await back_up_volume(client, with_repository[0], on_event)
         if pending:
-            await _write_archives(client, writer, pending)
+            unsaved += await _write_archives(client, writer, pending)
         saved += (volume.spec.name for volume in group)
-    return saved
+    return saved, unsaved
 
 
-async def _write_archives(client: Client, writer: Writer, volumes: Sequence[Volume]) -> None:
+async def _write_archives(client: Client, writer: Writer, volumes: Sequence[Volume]) -> Sequence[str]:
     """Write a tar archive of each volume into the backup. The volumes' node makes all of them from one snapshot."""
     hooks = {
         volume.spec.name: {"before": volume.spec.before, "after": volume.spec.after} for volume in volumes
@@ -86,7 +86,9 @@ async def _write_archives(client: Client, writer: Writer, volumes: Sequence[Volu
     current = volumes[0].spec.name
     request = SaveVolume(name=current, still=hooks.pop(current), others=hooks)
     writer.begin_volume(current)
-    async with aclosing(node_client.named_pieces(client, request, node=volumes[0].node_id)) as archives:
+    result = Frozen()
+    pieces = node_client.named_pieces(client, request, node=volumes[0].node_id, on_result=result.update)
+    async with aclosing(pieces) as archives:
         async for name, piece in archives:
             if name not in ("", current):
                 writer.end()
@@ -94,6 +96,7 @@ async def _write_archives(client: Client, writer: Writer, volumes: Sequence[Volu
                 current = name
             writer.write(piece)
     writer.end()
+    return result.get("unsaved", ())
 
 
 def _names(volumes: Sequence[Volume]) -> str:

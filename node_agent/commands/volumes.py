@@ -14,7 +14,7 @@ from node_agent.threads import in_thread
 from node_agent.volumes import checkpoints, disk
 from node_agent.volumes.backup import BackupJob, Pace, Retention, backups_of
 from node_agent.volumes.copy import TAR
-from node_agent.volumes.freeze import FreezeHooks
+from node_agent.volumes.freeze import FreezeHooks, Pause
 from node_agent.volumes.moves import VolumeMoves
 from node_agent.volumes.peer_transfer import Target
 from node_agent.volumes.point_files.backup_files import BackupFiles
@@ -137,16 +137,16 @@ class VolumeCommands:
         await self._moves.make_space(request.name, request.size)
         return {}
 
-    async def _snapshot(self, request: ask.SnapshotVolumes, exchange: Exchange) -> ask.Nothing:
+    async def _snapshot(self, request: ask.SnapshotVolumes, exchange: Exchange) -> ask.Frozen:
         hooks = {name: _freeze_hooks(freeze) for name, freeze in request.hooks.items()}
-        async with self._moves.snapshot(request.number, request.since, hooks) as frozen:
-            await exchange.send(str(frozen).encode())
+        async with self._moves.snapshot(request.number, request.since, hooks) as pause:
+            await exchange.send(str(pause.seconds).encode())
             async for _ in exchange.parts():
                 pass
-        return {}
+        return {"unsaved": pause.unsaved}
 
-    async def _checkpoint(self, request: ask.CheckpointVolumes, exchange: Exchange) -> ask.Nothing:
-        root, names = self._moves.root, list(request.copies)
+    async def _checkpoint(self, request: ask.CheckpointVolumes, exchange: Exchange) -> ask.Frozen:
+        root, names, pause = self._moves.root, list(request.copies), Pause()
         await checkpoints.require_room(
             root,
             names,
@@ -156,8 +156,8 @@ class VolumeCommands:
         )
         if not request.dry_run:
             hooks = {name: _freeze_hooks(request.hooks.get(name, {})) for name in names}
-            await checkpoints.copy_volumes(root, request.copies, self._moves.hold(hooks))
-        return {}
+            await checkpoints.copy_volumes(root, request.copies, self._moves.hold(hooks, pause))
+        return {"unsaved": pause.unsaved}
 
     async def _settle_group(self, request: ask.SettleVolumes, exchange: Exchange) -> Mapping[str, str]:
         generations = {name: from_json(fields) for name, fields in request.generations.items()}
@@ -204,18 +204,19 @@ class VolumeCommands:
 
     # ------------------------------------------------------------------------------ backups
 
-    async def _save(self, request: ask.SaveVolume, exchange: Exchange) -> ask.Nothing:
+    async def _save(self, request: ask.SaveVolume, exchange: Exchange) -> ask.Frozen:
+        pause = Pause()
         hooks = {
             name: _freeze_hooks(freeze)
             for name, freeze in {request.name: request.still, **request.others}.items()
         }
         archives = self._moves.backups.archive(
-            {name: await in_thread(self._moves.data, name) for name in hooks}, self._moves.hold(hooks)
+            {name: await in_thread(self._moves.data, name) for name in hooks}, self._moves.hold(hooks, pause)
         )
         async with aclosing(archives) as pieces:
             async for name, data in pieces:
                 await exchange.send(data, name)
-        return {}
+        return {"unsaved": pause.unsaved}
 
     async def _load(self, request: ask.LoadVolume, exchange: Exchange) -> ask.Settled:
         pieces = ((TAR, data) async for data in exchange.received())
@@ -244,16 +245,15 @@ class VolumeCommands:
             )
             for volume in volumes
         ]
-        freezes: list[float] = []
-        freeze = self._moves.hold(
-            {volume.name: _freeze_hooks(volume.still) for volume in volumes}, freezes.append
-        )
+        pause = Pause()
+        freeze = self._moves.hold({volume.name: _freeze_hooks(volume.still) for volume in volumes}, pause)
         with self._moves.backups.metering(*(volume.name for volume in volumes)) as meter:
             snapshots = await self._moves.backups.save(jobs, freeze, meter, Pace(exchange))
         new = [job for job, volume in zip(jobs, volumes, strict=True) if volume.is_new]
         return {
             "snapshots": snapshots,
-            "freeze": sum(freezes),
+            "freeze": pause.seconds,
+            "unsaved": pause.unsaved,
             "dump_errors": dumps.errors,
             "without_predecessor": [job.repository.volume for job in new if await self._is_first(job)],
         }

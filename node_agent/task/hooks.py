@@ -58,7 +58,7 @@ class Hooks:
             )
         except Invalid as error:
             raise Invalid(
-                f"Redis in {task.service_name} did not save, so a copy would lack its latest writes: {error}. "
+                f"Redis in {task.service_name} did not save, so the copy has its older file: {error}. "
                 "You can also start it with `--appendonly yes`, or save it in the volume's `before` command"
             ) from None
 

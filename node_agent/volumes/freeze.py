@@ -11,7 +11,7 @@ import json
 import time
 from collections.abc import AsyncGenerator, Callable, Collection, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from itertools import chain
 from pathlib import Path
 from typing import Protocol
@@ -55,6 +55,15 @@ class FreezeHooks:
     after: Sequence[str] = ()
 
 
+@dataclass(slots=True)
+class Pause:
+    """What `VolumeFreezer.hold` reports about a snapshot."""
+
+    seconds: float = 0.0
+    unsaved: list[str] = field(default_factory=list[str])
+    """Why it lacks writes that a server has only in memory. Older data is still better than no copy."""
+
+
 class VolumeFreezer:
     """Freezes the containers that write to a volume."""
 
@@ -82,10 +91,10 @@ class VolumeFreezer:
 
     @asynccontextmanager
     async def hold(
-        self, volumes: Mapping[str, FreezeHooks], report: Callable[[float], object] = float
+        self, volumes: Mapping[str, FreezeHooks], pause: Pause | None = None
     ) -> AsyncGenerator[float | None]:
-        """Pause every writer of the volumes for the duration of the block, and call `report` with the
-        length of the pause in seconds. Yields the time of the volumes' data if that is earlier than the pause.
+        """Pause every writer of the volumes for the duration of the block, and fill in `pause`. Yields the
+        time of the volumes' data if that is earlier than the pause.
 
         `volumes` maps each volume to its hook commands. All `before` hooks run before any container is paused.
         Concurrent calls of this method that involve the same container run one at a time, including their hooks.
@@ -93,6 +102,7 @@ class VolumeFreezer:
         Raises Invalid if a hook fails or the pause takes too long. Raises Conflict if a container may have written to a
         volume during the block, either because it was newly started or because it was unpaused in order to be stopped.
         """
+        pause = pause or Pause()
         users = {name: await self._tasks(name) for name in sorted(volumes)}
         tasks = list(dict.fromkeys(chain.from_iterable(users.values())))
         hooks = dict.fromkeys(
@@ -109,7 +119,7 @@ class VolumeFreezer:
                     raise
                 stack.push_async_callback(self._run, hooked, after, "after")
             with_hook = {task for hooked, before, _ in hooks if before for task in hooked}
-            saved_at = [await self._flush(task, has_hook=task in with_hook) for task in tasks]
+            saved_at = [await self._flush(task, pause, has_hook=task in with_hook) for task in tasks]
             started_at, limit = time.monotonic(), asyncio.timeout(MAX_PAUSE)
             try:
                 async with self._frozen(tasks, users), limit:
@@ -122,7 +132,7 @@ class VolumeFreezer:
                     f"the snapshot would freeze the services for more than {MAX_PAUSE:.0f} s: keep the node's volumes "
                     "on XFS or btrfs, where large files are cloned instead of copied"
                 ) from None
-            report(time.monotonic() - started_at)
+            pause.seconds = time.monotonic() - started_at
 
     @asynccontextmanager
     async def hold_tasks(self, tasks: Collection[str]) -> AsyncGenerator[None]:
@@ -136,10 +146,13 @@ class VolumeFreezer:
         for task in sorted(tasks):
             await stack.enter_async_context(self._locks.setdefault(task, asyncio.Lock()))
 
-    async def _flush(self, task: str, *, has_hook: bool) -> float | None:
-        """With a `before` hook, the user decides whether a snapshot can be made."""
-        with suppress(NotFound, *([Invalid] if has_hook else [])):
-            return await self._controls.flush(task)
+    async def _flush(self, task: str, pause: Pause, *, has_hook: bool) -> float | None:
+        try:
+            with suppress(NotFound):
+                return await self._controls.flush(task)
+        except Invalid as error:
+            if not has_hook:  # a `before` hook is the user's own way to save
+                pause.unsaved.append(str(error))
         return None
 
     async def _tasks(self, name: str) -> tuple[str, ...]:

@@ -17,7 +17,7 @@ import asyncio
 import json
 import logging
 from collections import defaultdict
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Mapping
+from collections.abc import AsyncGenerator, AsyncIterator, Iterable, Mapping
 from contextlib import AsyncExitStack, aclosing, asynccontextmanager, nullcontext, suppress
 from itertools import chain
 from pathlib import Path
@@ -40,7 +40,7 @@ from node_agent.volumes.copy import (
     flush,
     snapshot,
 )
-from node_agent.volumes.freeze import FreezeHooks, VolumeFreezer
+from node_agent.volumes.freeze import FreezeHooks, Pause, VolumeFreezer
 from node_agent.volumes.kept import KeptVolumes
 from node_agent.volumes.peer_transfer import ExpectedTransfer, PeerTransfers, Target
 from node_agent.volumes.readers import VolumeReaders
@@ -153,9 +153,9 @@ class VolumeMoves:
     @asynccontextmanager
     async def snapshot(
         self, number: str, since: Mapping[str, str], hooks: Mapping[str, FreezeHooks]
-    ) -> AsyncGenerator[float]:
-        """Take one consistent snapshot of several volumes, to send to another node. Yields the seconds for which their
-        containers were paused.
+    ) -> AsyncGenerator[Pause]:
+        """Take one consistent snapshot of several volumes, to send to another node. Yields the report of their
+        containers' pause.
 
         `number` is the id of the new transfer. `since` maps each volume's name to the id of its previous transfer; only
         the changes since then are included. Inside the `async with` block, the caller sends each volume with the method
@@ -164,13 +164,13 @@ class VolumeMoves:
             PassRequest(sender=await in_thread(self._sender, name), number=number, since=known)
             for name, known in since.items()
         ]
-        durations: list[float] = []
-        async with snapshot(requests, self.hold(hooks, durations.append)) as passes:
+        pause = Pause()
+        async with snapshot(requests, self.hold(hooks, pause)) as passes:
             self._snapshots.update(
                 ((name, number), prepared) for name, prepared in zip(since, passes, strict=True)
             )
             try:
-                yield sum(durations)
+                yield pause
             finally:
                 for name in since:
                     del self._snapshots[name, number]
@@ -215,14 +215,14 @@ class VolumeMoves:
                 async with preparing as prepared:
                     await self._peers.send(connection, sender, prepared)
 
-    def hold(self, hooks: Mapping[str, FreezeHooks], report: Callable[[float], object] = float) -> Freeze:
+    def hold(self, hooks: Mapping[str, FreezeHooks], pause: Pause) -> Freeze:
         """Return a function that pauses the containers which use these volumes; see `VolumeFreezer.hold`."""
 
         @asynccontextmanager
-        async def freeze() -> AsyncGenerator[None]:
-            async with self.freezer.hold(hooks, report):
+        async def freeze() -> AsyncGenerator[float | None]:
+            async with self.freezer.hold(hooks, pause) as saved_at:
                 await unbroken(asyncio.to_thread(self._copy_bound_files, hooks))
-                yield
+                yield saved_at
 
         return freeze
 

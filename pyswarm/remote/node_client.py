@@ -132,8 +132,12 @@ async def pieces(
                 yield reply.data
 
 
-async def named_pieces(
-    client: Client, request: NodeRequest[Any], *, node: str = ""
+async def named_pieces[Answer](
+    client: Client,
+    request: NodeRequest[Answer],
+    *,
+    node: str = "",
+    on_result: Callable[[Answer], object] = lambda _: None,
 ) -> AsyncGenerator[tuple[str, bytes]]:
     """Stream the data that a node's agent responds with, as (name, chunk) pairs. The name says which file or part the
     chunk belongs to."""
@@ -141,6 +145,8 @@ async def named_pieces(
         async for reply in replies:
             if reply.kind == "data":
                 yield reply.text, reply.data
+            elif reply.kind == "result":
+                on_result(json.loads(reply.text))
 
 
 async def _read_result(

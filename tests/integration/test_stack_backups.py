@@ -24,19 +24,19 @@ class Shop:
     """A deployed stack with backups. By name, its files come before its database."""
 
     def __init__(self, swarm, agent: Agent) -> None:
-        self.swarm, self.agent, self.freezes = swarm, agent, []
+        self.swarm, self.agent, self.freezes, self.unsaved = swarm, agent, [], []
         agent.commands._moves.hold = self._hold
         agent.commands._copies = self._copies
 
     async def _copies(self, request, exchange):
         return [{"Name": name} for name in request.names if (self.agent.root / name).exists()]
 
-    def _hold(self, hooks, report):
+    def _hold(self, hooks, pause):
         @asynccontextmanager
         async def freeze():
             self.freezes.append(list(hooks))
             yield
-            report(0.01)
+            pause.seconds, pause.unsaved = 0.01, self.unsaved
 
         return freeze
 
@@ -95,6 +95,13 @@ def test_a_stack_is_one_moment_whose_database_is_frozen_first(shop):
     assert parse_time(at, time.time()) == math.floor(point.at)
     assert (id, revision, volumes) == (point.id, "1", f"{FILES}, {DATABASE}")
     assert "no backup covers /srv/exports" in result.stderr
+
+
+@pytest.mark.extended
+def test_a_backup_without_the_latest_writes_of_redis_is_made_and_fails_by_name(shop):
+    before, shop.unsaved = shop.volume(DATABASE).backups.snapshot, ["Redis in shop_db did not save"]
+    assert "Redis in shop_db did not save" in shop.swarm("volume", "backup", DATABASE, code=1).stderr
+    assert shop.volume(DATABASE).backups.snapshot != before
 
 
 @pytest.mark.extended

@@ -10,7 +10,7 @@ import pytest
 
 from node_agent.interfaces import VolumeDataMissing
 from node_agent.volumes.copies import VolumeCopies
-from node_agent.volumes.freeze import FreezeHooks, VolumeFreezer
+from node_agent.volumes.freeze import FreezeHooks, Pause, VolumeFreezer
 from node_agent.volumes.store import LocalVolume, VolumeStore
 from pyswarm.errors import Conflict, Invalid, NotFound, Unavailable
 from pyswarm.objects import Generation, Task, Volume
@@ -295,20 +295,18 @@ async def test_a_save_precedes_the_freeze_and_dates_its_own_snapshot(tmp_path: P
             assert not self.calls
             return 5.0
 
-    async with VolumeFreezer(tmp_path, lambda name: users, Saving()).hold(
-        {"data": FreezeHooks()}
-    ) as saved_at:
+    moves = volume_moves(tmp_path, freezer=VolumeFreezer(tmp_path, lambda name: users, Saving()))
+    async with moves.hold({"data": FreezeHooks()}, Pause())() as saved_at:
         assert saved_at == time
 
 
-async def test_a_failed_save_fails_the_snapshot_unless_a_hook_stands_in(tmp_path: Path) -> None:
+@pytest.mark.parametrize(("before", "unsaved"), [([], ["Redis did not save"]), (["save"], [])])
+async def test_a_failed_save_is_reported_unless_a_hook_stands_in(tmp_path: Path, before, unsaved) -> None:
     class Failing(Worker):
         async def flush(self, task_id: str) -> None:
             raise Invalid("Redis did not save")
 
-    freezer = VolumeFreezer(tmp_path, lambda name: ["redis"], Failing())
-    async with freezer.hold({"data": FreezeHooks(before=["save"])}):
+    freezer, pause = VolumeFreezer(tmp_path, lambda name: ["redis"], Failing()), Pause()
+    async with freezer.hold({"data": FreezeHooks(before=before)}, pause):
         pass
-    with pytest.raises(Invalid, match="did not save"):
-        async with freezer.hold({"data": FreezeHooks()}):
-            pass
+    assert pause.unsaved == unsaved

@@ -298,7 +298,7 @@ class BackupScheduler(ScheduledWork):
         for dump in dumps.dumps:
             if dump.service not in errors:
                 await record_dump(self._controller, dump.request.task)
-        if causes := [*dumps.obstacles, *errors.values()]:
+        if causes := [*dumps.obstacles, *errors.values(), *part.report.get("unsaved", ())]:
             detail = f"{'; '.join(causes)} (only the files were saved)"
             return await self._failure(Code.BACKUP_FAILED, detail, volumes)
         if part.error:

@@ -11,7 +11,7 @@ from manager.data.transfers.transfer import (
     result_of,
 )
 from pyswarm.api import AnswerInput, NodeCommand
-from pyswarm.api.node_commands import SnapshotVolumes
+from pyswarm.api.node_commands import Frozen, SnapshotVolumes
 from pyswarm.objects import Volume, VolumeCopy
 from pyswarm.plumbing.clock import Clock, IdSource
 
@@ -29,9 +29,10 @@ async def send_group(
     copies: Sequence[Copy],
     *,
     known: Mapping[str, str],
-) -> VolumeCopy:
+) -> tuple[VolumeCopy, Sequence[str]]:
     """Carry out the copies of one node's volumes, so that all show the same point in time. Their targets must still
-    settle them. `known` has the last transfer that a target has of a volume. The result has no `node_id`.
+    settle them. `known` has the last transfer that a target has of a volume. Returns a record without
+    `node_id`, and `Frozen.unsaved`.
 
     Each volume is first copied while its containers keep running. Then one snapshot of all the volumes is taken, and
     the changes since the first copy are sent."""
@@ -48,5 +49,5 @@ async def send_group(
         for copy in copies:
             await copy.send_staged(number, known[copy.name])
         await snapshot.send(AnswerInput(command=NodeCommand(eof=True)))
-        await result_of(snapshot)
-    return VolumeCopy(node_id="", at=at, known=number, freeze=freeze)
+        frozen: Frozen = await result_of(snapshot)
+    return VolumeCopy(node_id="", at=at, known=number, freeze=freeze), frozen.get("unsaved", ())

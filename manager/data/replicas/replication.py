@@ -268,8 +268,8 @@ def _is_structural(volume: Volume) -> bool:
     return failure is not None and failure.code in (Code.COPIES_MISSING, Code.FAILOVER_BLOCKED)
 
 
-def with_copy(volume: Volume, copy: VolumeCopy) -> Volume:
-    """Return the volume's record with `copy` added to its list of replicas.
+def with_copy(volume: Volume, copy: VolumeCopy, failure: Reason | None = None, now: float = 0.0) -> Volume:
+    """Return the volume's record with `copy` added to its list of replicas. `failure` says what it lacks.
 
     If the list is then longer than the volume's `copies` setting calls for, the oldest replicas are dropped from it.
     """
@@ -281,4 +281,4 @@ def with_copy(volume: Volume, copy: VolumeCopy) -> Volume:
         ],
         replaced_copies=tuple(old for old in volume.replaced_copies if old.node_id != copy.node_id),
     )
-    return copied if _is_structural(volume) else with_copy_failure(copied, None)
+    return copied if _is_structural(volume) else with_copy_failure(copied, failure, now)

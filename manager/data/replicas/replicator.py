@@ -25,7 +25,7 @@ from pyswarm.objects import Node, Volume, VolumeCopy
 from pyswarm.plumbing.concurrency import within
 from pyswarm.rules.volumes.generations import generation_of
 from pyswarm.status.codes import Code
-from pyswarm.status.reasons import copy_failure, with_copy_failure
+from pyswarm.status.reasons import copy_failure, reason, with_copy_failure
 
 log = logging.getLogger(__name__)
 
@@ -70,7 +70,7 @@ class VolumeReplicator(ScheduledWork):
         async with self._turns, self._locks.hold(ids, Holder("replication", volumes[0])):
             started_at = self._clock.monotonic()
             try:
-                replica = await self._send(volumes, replication.node_id)
+                replica, unsaved = await self._send(volumes, replication.node_id)
             except NotFound:
                 self._not_before[key] = self._clock.now() + NOT_CREATED_RETRY
             except PyswarmError as error:
@@ -82,10 +82,14 @@ class VolumeReplicator(ScheduledWork):
                 )
                 await self._record(volumes, partial(with_copy_failure, new=failure, now=self._clock.now()))
             else:
-                await self._record(volumes, partial(with_copy, copy=replica))
+                failure = reason(Code.COPY_FAILED, detail="; ".join(unsaved)) if unsaved else None
+                await self._record(
+                    volumes, partial(with_copy, copy=replica, failure=failure, now=self._clock.now())
+                )
 
-    async def _send(self, volumes: Sequence[Volume], node_id: str) -> VolumeCopy:
-        """Create or update the volumes' replicas on a node, and return the record that they all get.
+    async def _send(self, volumes: Sequence[Volume], node_id: str) -> tuple[VolumeCopy, Sequence[str]]:
+        """Create or update the volumes' replicas on a node, and return the record that they all get, with
+        `Frozen.unsaved`.
 
         If this fails, the partly received data is discarded, and the node keeps the replicas that it had before."""
 
@@ -98,14 +102,16 @@ class VolumeReplicator(ScheduledWork):
         known = {v.spec.name: replica.known for v in volumes if (replica := copy_on(v, node_id))}
         generations = {volume.spec.name: generation_of(volume) for volume in volumes}
         try:
-            sent = await send_group(self._broker, self._clock, self._ids, volumes, copies, known=known)
+            sent, unsaved = await send_group(
+                self._broker, self._clock, self._ids, volumes, copies, known=known
+            )
             for volume in volumes:
                 await protect_replica(self._broker, target, volume, generations[volume.spec.name])
             await self._settle(volumes, node_id, generations, copied=sent.at)
         except BaseException:  # also when cancelled: the volume may be about to be removed
             await within(CLEANUP_TIMEOUT, self._discard_incoming(volumes, node_id))
             raise
-        return replace(sent, node_id=node_id)
+        return replace(sent, node_id=node_id), unsaved
 
     async def _discard_incoming(self, volumes: Sequence[Volume], node_id: str) -> None:
         with suppress(PyswarmError):  # an unreachable target cleans up at its next transfer

@@ -4,7 +4,7 @@ Before a migration, data that is beyond the limits of a copy is backed up instea
 however long that takes."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 
@@ -25,8 +25,9 @@ from manager.data.restore_points.recording import describe_volume, record_restor
 from manager.data.restore_points.removal import delete_volume
 from manager.data.transfers.transfer import freeze_hooks_of
 from manager.mounts.volume_generations import kept_volume
-from pyswarm.api.node_commands import CheckpointVolumes, NodeRequest, Nothing
+from pyswarm.api.node_commands import CheckpointVolumes, Frozen
 from pyswarm.errors import NoSpace, PyswarmError, Unavailable
+from pyswarm.images.image_sources import Ask
 from pyswarm.objects import Checkpoint, Omission, SavedVolume, StackRevision, Volume
 from pyswarm.plumbing.clock import Clock
 from pyswarm.plumbing.concurrency import run_all, within
@@ -57,9 +58,6 @@ RETRY_DELAYS = (1.0, 2.0, 4.0, 8.0, 15.0, 30.0, 60.0)
 UNFINISHED_LIFETIME = 300.0
 """Seconds after which the copies of a cancelled checkpoint are deleted."""
 
-Ask = Callable[[str, NodeRequest[Nothing], float], Awaitable[Nothing | PyswarmError]]
-"""Sends a request to a node, and waits at most that many seconds for its result or error."""
-
 
 @dataclass(slots=True)
 class _Attempt:
@@ -68,6 +66,8 @@ class _Attempt:
     saved: dict[str, SavedVolume] = field(default_factory=dict[str, SavedVolume])
     failures: dict[str, str] = field(default_factory=dict[str, str])
     """Why each volume's last copy failed, by its name."""
+    unsaved: set[str] = field(default_factory=set[str])
+    """The copies' `Frozen.unsaved`."""
     backup: Mapping[str, SavedVolume] = field(default_factory=dict[str, SavedVolume])
     """What the stack's backup has, unless a database was copied after it."""
 
@@ -156,6 +156,7 @@ class Checkpoints:
             if not isinstance(answer, PyswarmError):
                 now = self.clock.now()
                 attempt.saved |= {v.spec.name: describe_volume(v, now, kept=kept[v.spec.name]) for v in batch}
+                attempt.unsaved.update(answer.get("unsaved", ()))
                 if batch in attempt.plan.databases:
                     attempt.backup = {}
                 return
@@ -168,7 +169,7 @@ class Checkpoints:
 
     async def _ask_about(
         self, batch: Batch, request: CheckpointVolumes, seconds: float
-    ) -> Nothing | PyswarmError:
+    ) -> Frozen | PyswarmError:
         cluster = await self.controller.read(lambda view: view.settings)
         for volume in (volume for volume in batch if volume.node_path):
             answer = await self.ask(volume.node_id, attach_request(volume, cluster), seconds)
@@ -214,6 +215,8 @@ def _finish(attempt: _Attempt, tx: Transaction) -> Checkpoint:
         plan = plan.without({v.spec.name: "it was moved, replaced or removed meanwhile" for v in outdated})
     checkpoint = plan.summarize(is_accepted=accepts_gaps(revision))
     if checkpoint.volumes:
+        lacking = (f"the latest writes: {cause}" for cause in sorted(attempt.unsaved))
+        checkpoint = replace(checkpoint, left_out=(*checkpoint.left_out, *lacking))
         entries = [attempt.saved[name] for name in names_of(plan.volumes)]
         point = record_restore_point(
             tx.view,

@@ -5,6 +5,7 @@ from dataclasses import field, replace
 from typing import Any, Literal, NotRequired, Self, TypedDict
 
 from pyswarm.api.node_commands.request import NodeRequest, Nothing
+from pyswarm.api.node_commands.volumes import Frozen
 from pyswarm.plumbing.message import dataclass
 
 
@@ -62,7 +63,7 @@ class BackUpVolume(BackupsRequest[Nothing]):
     """Find out whether another volume of this name has backups. See `GroupBackedUp.without_predecessor`."""
 
 
-class GroupBackedUp(TypedDict):
+class GroupBackedUp(Frozen):
     snapshots: Sequence[str]
     """The backups' ids, in the order of the request."""
     freeze: float

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import field
-from typing import TypedDict
+from typing import NotRequired, TypedDict
 
 from pyswarm.api.node_commands.request import NodeRequest, Nothing, Pruned, Struct
 from pyswarm.plumbing.message import dataclass
@@ -117,8 +117,15 @@ class SendVolume(NodeRequest[Nothing]):
     """Whether the volume is leaving this node, which must be possible even if its disk is full."""
 
 
+class Frozen(TypedDict):
+    """The result of a command that copies volumes while their containers are paused."""
+
+    unsaved: NotRequired[Sequence[str]]
+    """Why the copy lacks writes that a server such as Redis has only in memory."""
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
-class SnapshotVolumes(NodeRequest[Nothing]):
+class SnapshotVolumes(NodeRequest[Frozen]):
     """Take snapshots of several volumes, pausing their containers only once. To send a snapshot to another node, the
     caller then issues `SendVolume` with the same transfer id (the field `number`).
 
@@ -134,7 +141,7 @@ class SnapshotVolumes(NodeRequest[Nothing]):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class CheckpointVolumes(NodeRequest[Nothing]):
+class CheckpointVolumes(NodeRequest[Frozen]):
     """Copy volumes into new kept volumes, all from one snapshot. Raises NoSpace if that would cost too much."""
 
     verb = "volume.checkpoint"
@@ -230,7 +237,7 @@ class SettleVolumes(NodeRequest[Mapping[str, str]]):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class SaveVolume(NodeRequest[Nothing]):
+class SaveVolume(NodeRequest[Frozen]):
     """Stream a point-in-time tar archive of a volume."""
 
     verb = "volume.save"

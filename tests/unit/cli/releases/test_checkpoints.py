@@ -49,6 +49,13 @@ def kept(swarm) -> list[Volume]:
     return swarm.objects(lambda view: [volume for volume in view.volumes() if volume.is_checkpoint])
 
 
+def test_a_checkpoint_says_that_it_lacks_the_latest_writes_of_redis(shop, project):
+    shop.played.answers[VERB] = {"unsaved": ["Redis did not save"]}
+    write_shop(project, hooked(1))
+    output = run(shop, "deploy")
+    assert WAY_BACK in output and "the checkpoint leaves out the latest writes: Redis did not save" in output
+
+
 @pytest.mark.parametrize("web", [service(2), hooked(1)], ids=["image", "pre_deploy"])
 def test_the_checkpoint_comes_before_anything_starts(shop, project, monkeypatch, web):
     seen = []
