@@ -3,7 +3,6 @@
 Each function is about a user who is no administrator, and raises PermissionDenied. Such a user may still request, list
 and verify a directory's backups."""
 
-import re
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
@@ -30,8 +29,8 @@ def authorize_change(user: str, before: Volume | None, after: Volume) -> None:
 
 
 def authorize_mounts(user: str, spec: ServiceSpec) -> None:
-    # Of all placeholders, a user chooses only those that begin with the service's name.
-    refuse(user, (re.sub(r"\{\{.*?\}\}", lambda _: spec.name, m.source) for m in spec.task.container.mounts))
+    """No template may expand to such a name; see `pyswarm.rules.containers.templating`."""
+    refuse(user, (mount.source for mount in spec.task.container.mounts))
 
 
 def authorize_command(user: str, verb: str, arguments: Mapping[str, object]) -> None:

@@ -12,6 +12,7 @@ from pyswarm.identity.stack_names import has_stack_label
 from pyswarm.identity.workloads import EXPANDS_TEMPLATES, RUN, workload_of
 from pyswarm.objects import Config, Node, NodeDescription, Secret, Task, volume_name
 from pyswarm.objects.anonymous_volumes import mounts_of
+from pyswarm.rules.volumes.directories import is_directory_data
 from pyswarm.specs import (
     PROJECT_LABEL,
     ContainerSpec,
@@ -156,10 +157,15 @@ def _expand_mount(number: int, mount: Mount, expand: Expand) -> Mount:
     def all_of(entries: Mapping[str, str]) -> Mapping[str, str]:
         return {key: expand(("mounts", number), value) for key, value in entries.items()}
 
-    driver = mount.volume_driver
+    driver, where = mount.volume_driver, ("mounts", number, "source")
+    source = expand(where, mount.source)
+    if source != mount.source and is_directory_data(
+        source
+    ):  # the check of the user's role sees only the template
+        raise invalid_field(where, "a template cannot name the files of a node's directory")
     return replace(
         mount,
-        source=expand(("mounts", number, "source"), mount.source),
+        source=source,
         target=expand(("mounts", number, "target"), mount.target),
         volume_labels=all_of(mount.volume_labels),
         volume_driver=replace(driver, options=all_of(driver.options)) if driver else None,

@@ -14,9 +14,10 @@ from manager.query import find
 from manager.services.desired import create_service, update_service
 from pyswarm.api import ReplacementRequest
 from pyswarm.api.node_commands import ExtractBackup, ListBackups, SeedVolume
-from pyswarm.errors import PermissionDenied
-from pyswarm.objects import DatabaseFiles, MountContent, Service, VolumeMove
+from pyswarm.errors import Invalid, PermissionDenied
+from pyswarm.objects import DatabaseFiles, MountContent, Node, Service, Task, VolumeMove
 from pyswarm.objects.volume_operations import Copy
+from pyswarm.rules.containers.templating import expand_container
 from pyswarm.rules.tasks.states import running
 from pyswarm.rules.volumes.kept_data import list_ordinary
 from pyswarm.specs import STACK_LABEL, ContainerSpec, Driver, Mount, ServiceSpec, TaskSpec
@@ -159,7 +160,6 @@ def test_no_operator_reads_or_replaces_its_files(stage, stack):
     [directory], own = view.directories(), record(stage, "shop_own")
     name, move = directory.spec.name, VolumeMove(to=own.node_id, group=own.id)
     kept = f"{name}.kept-20270101-000000-abcd"
-    templated = service_spec("pyswarm-path", Mount(source=kept.replace("pyswarm-path", "{{.Service.Name}}")))
 
     access.authorize(
         view, [Changed(directory, replace(directory, backups=replace(directory.backups, asked=1)))]
@@ -169,7 +169,6 @@ def test_no_operator_reads_or_replaces_its_files(stage, stack):
         Changed(directory, replace(directory, move=move.with_operation(Copy("shop_own")))),
         Changed(own, replace(own, move=move.with_operation(Copy(kept)))),
         Changed(None, Service(id="s", spec=service_spec("shop_spy", Mount(source=kept, target="/x")))),
-        Changed(None, Service(id="s", spec=templated)),
     ):
         with pytest.raises(PermissionDenied, match=r"node's directory|may not change|may not name"):
             access.authorize(view, [change])
@@ -178,3 +177,11 @@ def test_no_operator_reads_or_replaces_its_files(stage, stack):
             command_permissions.authorize(access, view, request.command())
     with pytest.raises(PermissionDenied, match="node's directory"):
         access.authorize_backups(view, name)
+
+
+@pytest.mark.parametrize("source", ["{{.Service.Name}}-srv", "{{.Service.Labels.data}}"])
+def test_no_template_names_a_directorys_volume(source):
+    spec = service_spec("pyswarm-path", Mount(source=source, target="/data")).task
+    task = Task(id="t", service_name="pyswarm-path", service_labels={"data": "pyswarm-path-srv"}, spec=spec)
+    with pytest.raises(Invalid, match="node's directory"):
+        expand_container(task, Node(id="n1"))
