@@ -21,13 +21,16 @@ class _Path(Enum):
     DATA = auto()
 
 
+_MACHINE_PATHS = (
+    *("/dev", "/proc", "/sys", "/run", "/var/run", "/var/log", "/boot"),
+    *("/bin", "/sbin", "/lib", "/lib64", "/usr/bin", "/usr/sbin", "/usr/lib", "/usr/lib64", "/usr/libexec"),
+    *("/etc/localtime", "/etc/timezone", "/etc/machine-id"),
+    *("/usr/share/zoneinfo", "/usr/share/ca-certificates"),
+    *("/var/lib/docker", "/var/lib/containerd", "/var/lib/dbus", "/var/lib/pyswarm/agent"),
+)
 _PATHS = {
     "/run/media": _Path.DATA,  # removable disks
-    **dict.fromkeys(
-        ("/dev", "/proc", "/sys", "/run", "/var/run", "/var/log", "/var/lib/docker"), _Path.MACHINE
-    ),
-    **dict.fromkeys(("/boot", "/bin", "/sbin", "/usr/bin", "/usr/sbin", "/usr/lib"), _Path.MACHINE),
-    **dict.fromkeys(("/lib", "/lib64", "/etc/localtime", "/etc/timezone", "/etc/machine-id"), _Path.MACHINE),
+    **dict.fromkeys(_MACHINE_PATHS, _Path.MACHINE),
     **dict.fromkeys(("/etc", "/tmp"), _Path.SETTINGS),
 }
 """What a node has at and below these paths. The first match counts, and all other paths are data."""
