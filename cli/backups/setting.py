@@ -66,7 +66,7 @@ async def turn_on(client: Client, request: SetUpBackupsRequest) -> None:
     every = re.sub(r"(?<=[hm])(0m)?0s$", "", seconds_text(done.schedule.every))
     span = human.duration(done.schedule.point_in_time).lower()
     log = (
-        f"PostgreSQL's log is sent continuously, and kept for {span}.\n"
+        f"PostgreSQL's log is sent continuously if its data is in a volume, and kept for {span}.\n"
         if done.schedule.point_in_time
         else ""
     )

@@ -16,6 +16,7 @@ from pyswarm.errors import Invalid, NoSpace
 from pyswarm.host import durable, full_disk, presence
 from pyswarm.objects.anonymous_volumes import is_within
 from pyswarm.rules.data.mounts import is_machine_path
+from pyswarm.rules.volumes.directories import OPT_OUT
 
 _FILE_MARK = ".pyswarm-single-file"
 """Beside a bound file's copy. It tells a restore to create a file, and not a directory with that file."""
@@ -35,10 +36,12 @@ def resolve(path: str, *, written: Iterable[str], own: Iterable[Path]) -> Path:
         raise Invalid(f"{path} leads to {real}, which belongs to the system")
     for directory in map(Path.resolve, own):
         if directory.is_relative_to(real) or real.is_relative_to(directory):
-            raise Invalid(f"{path} overlaps with pyswarm's own files in {directory}: keep the two apart")
+            raise Invalid(
+                f"{path} overlaps with pyswarm's own files in {directory}: keep the two apart. {OPT_OUT}"
+            )
     if inner := [point for point in mounts.mounts_below(real) if point != str(real)]:
         raise Invalid(
-            f"{path} has another file system at {inner[-1]}: bind directories that have none inside"
+            f"{path} has another file system at {inner[-1]}: bind directories that have none inside. {OPT_OUT}"
         )
     return real
 

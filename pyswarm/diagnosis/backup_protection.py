@@ -22,9 +22,11 @@ from pyswarm.rules.tasks.node_paths import bound_device
 from pyswarm.rules.volumes.backup_rules import (
     EXCLUSION_CAUSES,
     as_used_by,
+    backup_settings,
     data_settings,
     exclusion,
     has_log_base,
+    has_postgresql_files,
     is_current_log,
     log_retention,
 )
@@ -93,7 +95,7 @@ class Protection:
 
 
 _SET_UP = "`pyswarm backup --to DESTINATION` backs up the state, all volumes and the built images"
-_SAVE_BINDS = f"Save such a directory yourself. To opt out, {OPT_OUT}"
+_SAVE_BINDS = f"Save such a directory yourself. {OPT_OUT}"
 _OF_PROJECT = "it is an anonymous volume of a Compose project, which `pyswarm stack deploy` would include"
 _ANONYMOUS_OPT_OUT = (
     'To opt out, mount it as `{{type: volume, target: {}, volume: {{labels: {{pyswarm.backup: "false"}}}}}}`'
@@ -180,12 +182,24 @@ def _of_volumes(
         per_slot = bool(users) and all(spec.volumes_per_slot for spec in users)
         # The template of per-slot volumes holds no data.
         if volume.node_id or volume.scattered or not per_slot:
-            result = _of_volume(with_settings(volume, cluster), now)
+            result, backup = (
+                _of_volume(with_settings(volume, cluster), now),
+                backup_settings(volume, cluster.spec),
+            )
             if needs_backup and result.status == Status.UNPROTECTED and not result.remedy:
                 result = replace(result, remedy=_advise_opt_out(volume, users))
             yield replace(result, needs_backup=needs_backup)
             if log_retention(volume, cluster.spec):
                 yield _of_log(volume, cluster, result)
+            elif volume.node_path and has_postgresql_files(volume) and backup and backup.point_in_time:
+                yield Protection(
+                    kind="log",
+                    name=result.name,
+                    alias=result.alias,
+                    status=Status.UNPROTECTED,
+                    detail="PostgreSQL in a node's directory can go back only to a backup",
+                    remedy="To restore it to any second, move its data into a volume",
+                )
 
 
 def _needs_backup(volume: Volume, users: Sequence[ServiceSpec]) -> bool:

@@ -92,7 +92,7 @@ async def test_a_restore_follows_no_link_that_has_taken_the_directorys_place(roo
 def test_unsafe_paths_are_refused(root, bound, tmp_path):
     moves = volume_moves(root)
     for path, destination in ((tmp_path, ""), (root, ""), (bound, str(bound / "backups"))):
-        with pytest.raises(Invalid, match="pyswarm's own files"):
+        with pytest.raises(Invalid, match=r"pyswarm's own files.*backup: false"):
             moves.attach(NAME, str(path), destination)
     (link := bound / "link").symlink_to(tmp_path / "other")
     assert directories.resolve(str(link), written=[str(link)], own=()) == tmp_path / "other"

@@ -124,9 +124,13 @@ def find_logged_stack(volume: Volume) -> str:
     return stack_of(volume) if volume.log.history else ""
 
 
+def has_postgresql_files(volume: Volume) -> bool:
+    return POSTGRESQL.name in (content.database.engine for content in volume.contents if content.database)
+
+
 def holds_postgresql(volume: Volume) -> bool:
-    engines = (content.database.engine for content in volume.contents if content.database)
-    return POSTGRESQL.name in engines and not (volume.is_scratch or volume.node_path)
+    """Return whether the volume has a PostgreSQL whose log can be saved."""
+    return has_postgresql_files(volume) and not (volume.is_scratch or volume.node_path)
 
 
 def log_location(volume_name: str, backup: BackupSpec, cluster: ClusterSpec) -> str:

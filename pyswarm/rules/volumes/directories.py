@@ -22,7 +22,8 @@ NAME_PREFIX = "pyswarm-path-"
 NO_BACKUP_LABEL = "pyswarm.bind.no-backup"
 """On a service: a JSON list with the targets of the mounts that have `backup: false`."""
 OPT_OUT = (
-    f"set `x-pyswarm: {{backup: false}}` on its mount, or give its service the label {BACKUP_LABEL}=false"
+    "To leave it out, set `x-pyswarm: {backup: false}` on its mount, "
+    f"or give its service the label {BACKUP_LABEL}=false"
 )
 MEASURE_TIMEOUT = 4.0
 """Seconds for which a notice waits for `MeasurePath`."""
@@ -94,4 +95,4 @@ def announce(path: str, host: str, size: PathSize | None) -> str:
     amount = decimal_size(size["size"]) if size else "size unknown"
     if size and not size["is_whole"]:
         amount = f"at least {amount}"
-    return f"backups now include {path} on node {host} ({amount}). To leave it out, {OPT_OUT}"
+    return f"backups now include {path} on node {host} ({amount}). {OPT_OUT}"

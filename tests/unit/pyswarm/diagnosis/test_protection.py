@@ -11,6 +11,7 @@ from pyswarm.api import StateBackup
 from pyswarm.diagnosis.backup_protection import describe_left_out, protection
 from pyswarm.objects import (
     Cluster,
+    DatabaseFiles,
     ImageBackup,
     Meta,
     MountContent,
@@ -169,6 +170,15 @@ def test_writable_bind_mounts_are_listed_as_not_protected(tmp_path):
         assert "these bind mounts: /srv/media." in " ".join(
             pyswarm("doctor", "--all", code=None).stdout.split()
         )
+
+
+def test_postgresql_in_a_directory_is_listed_as_having_no_log():
+    cluster = replace(ALL, spec=replace(ALL.spec, data_backup=DataBackupSpec(every=DAY, point_in_time=DAY)))
+    content = MountContent(target="/data", database=DatabaseFiles(engine="postgresql", version="16"))
+    directory = replace(DATA, node_path="/srv/db", contents=(content,))
+    _, files, log = protection(cluster, None, [directory], [], NOW)
+    assert (files.status, log.kind, log.status) == ("protected", "log", "not protected")
+    assert "volume" in log.remedy and not log.is_lacking
 
 
 def test_the_status_of_images():
