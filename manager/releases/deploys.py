@@ -133,7 +133,7 @@ def _stage_with_checkpoint(
         plan = for_new_image
     else:
         plan = None
-    if plan is None or not (plan.volumes or plan.unsaved):
+    if plan is None or not (plan.volumes or plan.unsaved or plan.unseen):
         return staged
     return replace(staged, response=checkpoint_need.add_to_response(staged.response, request.stack, plan))
 

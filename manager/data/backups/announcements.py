@@ -7,12 +7,10 @@ from contextlib import suppress
 from manager.core.broker import LogBroker
 from manager.core.state import View
 from manager.data.transfers.transfer import ask_node
-from manager.data.volumes.directories import list_services
+from manager.data.volumes.directories import list_places, list_services
 from pyswarm.api.node_commands import MeasurePath
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import Node
-from pyswarm.rules.data.mounts import is_system_path
-from pyswarm.rules.tasks.constraints import meets_placement
 from pyswarm.rules.volumes.backup_rules import data_settings
 from pyswarm.rules.volumes.directories import MEASURE_TIMEOUT, announce, list_wanted_paths
 from pyswarm.specs import ServiceSpec
@@ -23,14 +21,7 @@ def find_added_directories(view: View, stack: str, specs: Sequence[ServiceSpec])
     if data_settings(view.settings) is None:
         return []
     added = list_wanted_paths(specs) - list_wanted_paths([s.spec for s in list_services(view, stack)])
-    places = {
-        (node.id, path): node
-        for spec in specs
-        for path in sorted(added & list_wanted_paths([spec]))
-        for node in view.nodes()
-        if view.is_ready(node.id) and meets_placement(spec.task.placement, node) and not is_system_path(path)
-    }
-    return [(node, path) for (_, path), node in places.items()]
+    return [(node, path) for id, path in list_places(view, specs, added) if (node := view.node(id))]
 
 
 async def announce_directories(broker: LogBroker, places: Iterable[tuple[Node, str]]) -> list[str]:

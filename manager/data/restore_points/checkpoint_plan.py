@@ -6,16 +6,18 @@ from dataclasses import dataclass, field, replace
 from manager.core.state import View
 from manager.data.restore_points.recording import list_unrecorded_binds
 from manager.data.volumes.copies import list_writers
+from manager.data.volumes.directories import Place, list_places
 from manager.data.volumes.groups import groups
 from manager.mounts.backup_series import destination_of
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.identity.workloads import recorded_stack
 from pyswarm.objects import SLOT_OF_LABEL, Checkpoint, RestorePoint, Service, Volume
+from pyswarm.objects.anonymous_volumes import clean_path, is_within
 from pyswarm.plumbing.grouping import group_by
 from pyswarm.rules.data.contents import contents_of_service, holds_database, server_contents
 from pyswarm.rules.data.mounts import written_sources
 from pyswarm.rules.tasks.states import is_global, lost
-from pyswarm.rules.volumes.backup_rules import exclusion
+from pyswarm.rules.volumes.backup_rules import as_used_by, exclusion
 from pyswarm.rules.volumes.directories import has_stand_in, is_recorded, list_wanted_paths
 from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.rules.volumes.volume_state import is_committed, on_its_way
@@ -23,6 +25,7 @@ from pyswarm.rules.volumes.volume_titles import bound_path
 from pyswarm.specs import ServiceSpec
 
 KEPT_CHECKPOINTS = 3
+NOT_ON_OWN_DISK = "no task has found it on a node's own disk"
 
 Batch = Sequence[Volume]
 """Volumes on one node that are saved from one snapshot."""
@@ -41,6 +44,8 @@ class CheckpointPlan:
     """The names of the volumes that have a backup destination."""
     unsaved: dict[str, str] = field(default_factory=dict[str, str])
     """The title of each volume or directory that cannot be saved and the cause, by its name."""
+    unseen: Sequence[Place] = ()
+    """The nodes' directories that the migration may find files in, although no task has reported on them."""
 
     @property
     def volumes(self) -> list[Volume]:
@@ -78,8 +83,9 @@ class CheckpointPlan:
         """`is_accepted` says that a user prefers an incomplete checkpoint to none."""
         if self.obstacles and not is_accepted:
             return Checkpoint(obstacle="; ".join(self.obstacles))
+        unseen = sorted({f"any files in {path}" for _, path in self.unseen})
         return Checkpoint(
-            volumes=tuple(map(title, self.volumes)), left_out=tuple(sorted(self.unsaved.values()))
+            volumes=(*map(title, self.volumes), *unseen), left_out=tuple(sorted(self.unsaved.values()))
         )
 
 
@@ -126,10 +132,16 @@ def plan_checkpoint(view: View, stack: str, migrated: Sequence[ServiceSpec] = ()
     for directory in list_unrecorded_binds(view, stack):
         if directory.name not in list_wanted_paths([service.spec for service in services]):
             obstacles[directory.name] = "it has opted out"
-            continue
-        obstacles[directory.name] = "no task has found it on a node's own disk"
-        if migrated or holds_database(content for content in contents if content.source == directory.name):
-            needed.add(directory.name)
+        elif found := [content for content in contents if clean_path(content.source) == directory.name]:
+            obstacles[directory.name] = NOT_ON_OWN_DISK
+            if migrated or holds_database(found):
+                needed.add(directory.name)
+    recorded = {(volume.node_id, volume.node_path) for volume in written}
+    paths = {
+        path
+        for path in list_wanted_paths(migrated) - obstacles.keys()
+        if not is_recorded(view.directories(), stack, path)
+    }
 
     def split(volumes: Sequence[Volume]) -> list[Batch]:
         """A volume that has opted out must not keep the others from being saved."""
@@ -141,6 +153,7 @@ def plan_checkpoint(view: View, stack: str, migrated: Sequence[ServiceSpec] = ()
         migrates=bool(migrated),
         needed=frozenset(needed),
         backed_up=frozenset(volume.spec.name for volume in written if destination_of(view, volume)),
+        unseen=[place for place in list_places(view, migrated, paths) if place not in recorded],
     ).without(obstacles)
 
 
@@ -156,7 +169,7 @@ def _list_written(
     def is_written(volume: Volume) -> bool:
         if has_stand_in(volume, view.directories()):
             return False
-        if volume.is_unused:  # a service that was removed gets its directory back too
+        if volume.is_unused:  # a service that is new, or was removed, finds its directory too
             is_covered = is_recorded(view.directories(), stack, volume.node_path)
             return volume.node_path in list_wanted_paths(migrated) and not is_covered
         if volume.owner and volume.owner.service in returning:
@@ -165,8 +178,20 @@ def _list_written(
         return is_named or any(writer.id in ids for writer in list_writers(view, volume))
 
     mounted = filter(None, (view.by_name(Volume, name) for name in sorted(names)))
-    volumes = {volume.id: volume for volume in (*view.stack(stack).members(Volume), *mounted)}
-    return [volume for volume in volumes.values() if _may_have_data(volume) and is_written(volume)]
+    volumes = {
+        volume.id: as_used_by(volume, (service.spec for service in list_writers(view, volume)))
+        for volume in (*view.stack(stack).members(Volume), *mounted)
+    }
+    written = [volume for volume in volumes.values() if _may_have_data(volume) and is_written(volume)]
+    return [volume for volume in written if not any(_contains(other, volume) for other in written)]
+
+
+def _contains(outer: Volume, inner: Volume) -> bool:
+    """Return whether both stand for directories of one node, and the first has the other below it."""
+    are_neighbours = bool(outer.node_path) and outer.node_id == inner.node_id
+    return (
+        are_neighbours and inner.node_path != outer.node_path and is_within(inner.node_path, outer.node_path)
+    )
 
 
 def _may_have_data(volume: Volume) -> bool:

@@ -14,6 +14,7 @@ from manager.core.sealed import Cipher, unpack
 from manager.core.state import View
 from manager.data.restore_points.checkpoint_backups import back_up
 from manager.data.restore_points.checkpoint_plan import (
+    NOT_ON_OWN_DISK,
     Batch,
     CheckpointPlan,
     find_unsettled,
@@ -24,8 +25,9 @@ from manager.data.restore_points.checkpoint_plan import (
 from manager.data.restore_points.recording import describe_volume, record_restore_point
 from manager.data.restore_points.removal import delete_volume
 from manager.data.transfers.transfer import freeze_hooks_of
+from manager.data.volumes.directories import Place, new_record
 from manager.mounts.volume_generations import kept_volume
-from pyswarm.api.node_commands import CheckpointVolumes, Frozen
+from pyswarm.api.node_commands import CheckpointVolumes, Frozen, MeasurePath, ProbePaths
 from pyswarm.errors import NoSpace, PyswarmError, Unavailable
 from pyswarm.images.image_sources import Ask
 from pyswarm.objects import Checkpoint, Omission, SavedVolume, StackRevision, Volume
@@ -113,12 +115,32 @@ class Checkpoints:
         if migrated:
             await within(MOVE_WAIT, self.controller.until(lambda view: not find_unsettled(make_plan(view))))
         await self.controller.submit(partial(_discard_unfinished, revision.stack))  # an earlier leader's
+        unseen = (await self.controller.read(make_plan)).unseen
+        causes = await asyncio.gather(*(self._record_files(revision.stack, place) for place in unseen))
+        failures = {path: cause for (_, path), cause in zip(unseen, causes, strict=True) if cause}
         plan = await self.controller.read(make_plan)
-        attempt = _Attempt(revision, plan.without(find_unsettled(plan)))
+        plan = replace(plan, unseen=(), needed=plan.needed.union(failures))
+        attempt = _Attempt(revision, plan.without(failures | find_unsettled(plan)))
         for batches, budget in (attempt.plan.databases, DATABASES), (attempt.plan.files, FILES):
             if accepts_gaps(revision) or not attempt.remaining.obstacles:
                 await self._save(attempt, batches, budget)
         return await self.controller.submit(partial(_finish, attempt))
+
+    async def _record_files(self, stack: str, place: Place) -> str | None:
+        """Give a node's directory a record if it has files. Returns why they cannot be saved."""
+        node_id, path = place
+        statuses = await self.ask(node_id, ProbePaths(paths=(path,)), FILES.seconds)
+        if isinstance(statuses, PyswarmError):
+            return str(statuses)
+        if path not in statuses or not statuses[path]["has_content"]:
+            return None
+        size = await self.ask(node_id, MeasurePath(path=path), FILES.seconds)
+        if size is None or isinstance(size, PyswarmError):
+            return str(size or NOT_ON_OWN_DISK)
+        await self.controller.submit(
+            lambda tx: tx.put(replace(new_record(tx.view, stack, place), is_unused=True))
+        )
+        return None
 
     async def _save(self, attempt: _Attempt, batches: Sequence[Batch], budget: Budget) -> None:
         plan = attempt.plan

@@ -49,7 +49,9 @@ def _find_older_files(revision: StackRevision, volumes: list[Volume]) -> Iterato
         if volume.spec.name in revision.older_files:
             text = (
                 f"the files in {display_name(volume)} would be older than the database, whose newest rows may refer "
-                f"to missing ones. To avoid that, choose a backup from `pyswarm stack backups {revision.stack}`"
+                f"to missing ones. To avoid that, restore both to a backup from "
+                f"`pyswarm stack backups {revision.stack}`, or put back only some files with "
+                f"`pyswarm volume restore --path PATH {display_name(volume)}`"
             )
             yield new_risk(RiskCode.FILES_OLDER_THAN_DATABASE, text, volume=volume.spec.name)
 
@@ -61,7 +63,7 @@ def _find_other_writers(staged: Staged, revision: StackRevision, volumes: list[V
         )
         if names := join(", ", sorted(map(mention, others))):
             text = phrase(
-                "this also takes back what {} wrote to {}, and restarts that", names, display_name(volume)
+                "this also changes {}, which {} writes to, and restarts that", display_name(volume), names
             )
             yield new_risk(RiskCode.OTHER_DATA_RESTORED, text, volume=mention(volume), services=names)
 

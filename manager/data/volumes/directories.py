@@ -14,11 +14,13 @@ from pyswarm.identity.workloads import ONE_OFF, workload_of
 from pyswarm.objects import MountContent, Node, Service, Task, Volume
 from pyswarm.objects.anonymous_volumes import clean_path, is_within
 from pyswarm.rules.data.mounts import is_system_path
+from pyswarm.rules.stacks.checkpoints import is_at_checkpoint
+from pyswarm.rules.tasks.constraints import meets_placement
 from pyswarm.rules.tasks.states import age_order
 from pyswarm.rules.volumes.directories import NAME_PREFIX, list_wanted_paths, written_path, written_paths
-from pyswarm.specs import VolumeSpec
+from pyswarm.specs import ServiceSpec, VolumeSpec
 
-_Place = tuple[str, str]
+Place = tuple[str, str]
 """A node's id and a path on it."""
 
 
@@ -54,6 +56,18 @@ def list_services(view: View, stack: str) -> list[Service]:
     return [s for s in members if not s.pending_delete and workload_of(s.spec) is not ONE_OFF]
 
 
+def list_places(view: View, specs: Sequence[ServiceSpec], paths: Collection[str]) -> list[Place]:
+    """Return where the tasks of these services may find those of the paths that they write to."""
+    places = {
+        (node.id, path)
+        for spec in specs
+        for path in list_wanted_paths([spec]).intersection(paths)
+        for node in view.nodes()
+        if view.is_ready(node.id) and meets_placement(spec.task.placement, node) and not is_system_path(path)
+    }
+    return sorted(places)
+
+
 def _plan_stack(view: View, stack: str, plan: Plan) -> None:
     services = list_services(view, stack)
     wanted = list_wanted_paths([service.spec for service in services])
@@ -63,10 +77,13 @@ def _plan_stack(view: View, stack: str, plan: Plan) -> None:
         (v for v in view.directories() if stack_of(v) == stack), key=lambda v: (v.replaced_at[-1:], v.id)
     )
     records = {(volume.node_id, volume.node_path): volume for volume in own}
-    places = {*found, *(place for place in records if place[1] in wanted)}
+    # A checkpoint also records directories that no task has used, and perhaps none will.
+    places = {*found, *(place for place, v in records.items() if place[1] in wanted and not v.is_unused)}
     used = {place for place in places if not _is_superseded(view, place, places)}
-    new = [_new_record(view, stack, place) for place in sorted(used - records.keys())]
+    new = [new_record(view, stack, place) for place in sorted(used - records.keys())]
     saved = {entry.name for point in view.stack(stack).restore_points for entry in point.volumes}
+    if any(map(is_at_checkpoint, view.revisions(stack))):
+        saved.update(volume.spec.name for volume in own)
     for volume in (*own, *new):
         place = volume.node_id, volume.node_path
         is_used = place in used and records.get(place, volume) is volume
@@ -78,7 +95,7 @@ def _plan_stack(view: View, stack: str, plan: Plan) -> None:
             plan.put(current)
 
 
-def _list_reports(view: View, services: Sequence[Service]) -> Iterator[tuple[_Place, MountContent]]:
+def _list_reports(view: View, services: Sequence[Service]) -> Iterator[tuple[Place, MountContent]]:
     """Yield what the services' tasks have found in directories on their nodes' own disks, the newest last.
 
     A node that is down does not count, because its directory may have been restored on another."""
@@ -100,7 +117,7 @@ def _list_reports(view: View, services: Sequence[Service]) -> Iterator[tuple[_Pl
                 yield (task.node_id, path), content
 
 
-def _is_superseded(view: View, place: _Place, places: Collection[_Place]) -> bool:
+def _is_superseded(view: View, place: Place, places: Collection[Place]) -> bool:
     """Return whether an outer directory has the place's files, or its node was removed and another has the path."""
     node_id, path = place
     if view.node(node_id) is None and any(view.node(id) for id, other in places if other == path):
@@ -108,7 +125,7 @@ def _is_superseded(view: View, place: _Place, places: Collection[_Place]) -> boo
     return any(id == node_id and other != path and is_within(path, other) for id, other in places)
 
 
-def _new_record(view: View, stack: str, place: _Place) -> Volume:
+def new_record(view: View, stack: str, place: Place) -> Volume:
     (node_id, path), id = place, view.new_id()
     words = re.findall("[a-zA-Z0-9]+", f"{stack} {view.hostname(node_id)} {path}")
     name = f"{NAME_PREFIX}{'-'.join(words)[:100]}-{id[:6]}"
@@ -116,7 +133,7 @@ def _new_record(view: View, stack: str, place: _Place) -> Volume:
     return Volume(id=id, spec=spec, node_path=path, node_id=node_id, stored_on=node_id)
 
 
-def _list_databases(volume: Volume, found: dict[_Place, MountContent]) -> tuple[MountContent, ...]:
+def _list_databases(volume: Volume, found: dict[Place, MountContent]) -> tuple[MountContent, ...]:
     """Return the directory's `Volume.contents`. Like a volume's, they outlast the tasks that have found them."""
     contents = {content.subpath: content for content in volume.contents}
     for (node_id, path), content in found.items():

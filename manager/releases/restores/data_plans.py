@@ -1,5 +1,6 @@
 """Plans what a stack's restore does to its volumes, from the cluster's records. Does no I/O."""
 
+import shlex
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 from datetime import UTC
@@ -28,7 +29,7 @@ from pyswarm.rules.backups.times import format_time
 from pyswarm.rules.data.contents import contents_of_service, holds_database
 from pyswarm.rules.data.versions import server_of
 from pyswarm.rules.tasks.states import lost
-from pyswarm.rules.volumes.backup_rules import exclusion
+from pyswarm.rules.volumes.backup_rules import as_used_by, exclusion
 from pyswarm.rules.volumes.directories import has_stand_in, is_recorded
 from pyswarm.rules.volumes.generations import generation_of
 from pyswarm.rules.volumes.volume_owners import display_name
@@ -80,7 +81,8 @@ def plan_data(
     completed = {name: replace(files, title=title(own[name])) for name, files in choice.completed.items()}
     staying: dict[str, StayingData] = {}
     for name, volume in own.items():
-        has_data = volume.node_id or volume.scattered or volume.spec.driver.options
+        is_scattered = as_used_by(volume, (spec for spec in specs if mounts_volume(spec, volume))).scattered
+        has_data = volume.node_id or is_scattered or volume.spec.driver.options
         if (volume.node_path and volume not in directories) or has_stand_in(volume, directories):
             continue  # its path has an entry
         if has_data and name not in replaced and name not in completed:
@@ -101,6 +103,9 @@ def _can_replace_directory(view: View, directory: Volume, goal: Goal, named: Col
     ):  # it goes to another node, whose replica may have its own files there
         others = (v for v in view.directories() if v.id != directory.id and v.meta.created_at < goal.at)
         return not is_recorded(others, stack, path)
+    in_use = (v.node_path for v in view.directories() if stack_of(v) == stack and not v.is_unused)
+    if directory.is_unused and path in in_use:  # the services have chosen another node's
+        return False
     neighbours = (v for v in view.directories() if v.node_id == directory.node_id and stack_of(v) != stack)
     is_shared = any(is_within(other.node_path, path) and not other.is_unused for other in neighbours)
     return directory.spec.name in named or not is_shared
@@ -133,9 +138,11 @@ def _explain_no_change(past: Past, own: Mapping[str, Volume], staying: Mapping[s
     newest = max(times.values())
     points = (point.at for point in past.restore_points if any(v.at == newest for v in point.volumes))
     time = format_time(next(points, newest), UTC)
+    left_out = (title(own[name]) for name, data in staying.items() if data.cause == "excluded")
+    narrowing = "".join(f" --except {shlex.quote(name)}" for name in left_out)
     return (
         f"stack {stack}: nothing is restored, because the last copies of {', '.join(times)} are older than that time. "
-        f"To go back to them, run `pyswarm stack restore {stack} --at '{time}'`"
+        f"To go back to them, run `pyswarm stack restore {stack} --at '{time}'{narrowing}`"
     )
 
 

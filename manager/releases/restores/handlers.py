@@ -22,7 +22,7 @@ from manager.data.transfers.transfer import ask_node, backup_of, download_backup
 from manager.images.inventory import Inventory
 from manager.releases.restores import definition as restores
 from manager.releases.restores.images import fetch_images
-from manager.releases.restores.restore_plans import list_unsettled, plan_restore
+from manager.releases.restores.restore_plans import for_0_10_0, list_unsettled, plan_restore
 from manager.releases.supervisor import RevisionSupervisor
 from pyswarm.api import (
     CompletedVolume,
@@ -41,6 +41,7 @@ from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Volume
 from pyswarm.plumbing.clock import Clock
 from pyswarm.plumbing.concurrency import run_concurrently, until_first, within
+from pyswarm.protocol import number_of
 from pyswarm.status.phrases import join, phrase
 from pyswarm.transport.rpc import Peer
 
@@ -91,7 +92,7 @@ class RestoreService:
                 others = tuple(other for other in plan.completed if other.name != files.name)
                 staying = (*plan.staying, StayingData(title=files.title, cause=cause))
                 plan = replace(plan, completed=others, staying=staying)
-        return plan
+        return for_0_10_0(plan) if peer.protocol == number_of("0.10.0") else plan
 
     async def _find_cause_to_stay(
         self, files: CompletedVolume, request: PlanRestoreRequest

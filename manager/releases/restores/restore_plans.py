@@ -24,6 +24,8 @@ from pyswarm.api import (
     RestorePlan,
     RestorePointsResponse,
     RevisionContent,
+    StayingCause,
+    StayingData,
 )
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import NotFound
@@ -103,6 +105,22 @@ def plan_restore(
         paused=tuple(service.spec.name for service in running if _pauses(service, filter(None, changed))),
         warnings=(*listing.warnings, *warnings, *notes),
     )
+
+
+def for_0_10_0(plan: RestorePlan) -> RestorePlan:
+    """Return the plan for a client of 0.10.0, which knows fewer causes, and can neither merge nor empty a volume."""
+    known: Mapping[StayingCause, StayingCause] = {
+        "older": "not-saved",
+        "database": "newest",
+        "unchecked": "newest",
+    }
+    copied = tuple(source for source in plan.volumes if source.kept or source.snapshot)
+    staying = (
+        *(replace(data, cause=known.get(data.cause, data.cause)) for data in plan.staying),
+        *(StayingData(title=files.title, cause="newest") for files in plan.completed),
+        *(StayingData(title=source.title) for source in plan.volumes if source not in copied),
+    )
+    return replace(plan, volumes=copied, completed=(), staying=staying)
 
 
 def _is_exact_undo(goal: Goal, request: PlanRestoreRequest) -> bool:

@@ -94,6 +94,15 @@ def test_a_migration_gets_a_checkpoint_whatever_the_data_is(swarm, project):
     assert f"took a checkpoint of shop_data, shop_uploads: {WAY_BACK}" in run(swarm, "deploy")
 
 
+def test_a_global_services_volume_is_named_as_left_out(swarm, project):
+    swarm.played.answers[VERB] = {}
+    agent = service(1, volumes=["data:/data"], deploy={"mode": "global"})
+    for version in (1, 2):
+        write_shop(project, hooked(version), agent)
+        output = run(swarm, "deploy")
+        assert ("shop_data: its data is not on a single node" in output) == (version == 2)
+
+
 def refuse(shop, monkeypatch, name, error, *, surveys=False):
     async def answer(arguments):
         if name in arguments:
@@ -204,6 +213,29 @@ def test_the_plan_says_that_a_directory_on_shared_storage_gets_none(swarm, proje
     assert run(swarm, "stack plan").count("/srv/db: no task has found it on a node's own disk") == 1
     write_shop(project, hooked(2), postgres(16, f"/srv/db:{DATA}"))
     assert RISK in run(swarm, "deploy", 1)
+
+
+def find_in_directory(swarm, *, has_content):
+    status = {"is_directory": True, "has_content": has_content, "identity": "1"}
+    size = {"size": 1, "is_whole": True}
+    swarm.played.answers |= {VERB: {}, "path.attach": {}, "path.measure": size}
+    swarm.played.answers["path.probe"] = {"/srv/db": status}
+
+
+def test_a_first_deploy_saves_the_files_that_a_nodes_directory_already_has(swarm, project):
+    find_in_directory(swarm, has_content=True)
+    write_shop(project, hooked(1), postgres(16, f"/srv/db:{DATA}"))
+    assert "any files in /srv/db" in run(swarm, "stack plan")
+    assert "took a checkpoint of /srv/db:" in run(swarm, "deploy")
+    assert len(points(swarm)) == 1
+
+
+def test_an_empty_directory_that_no_task_has_used_refuses_no_migration(swarm, project):
+    find_in_directory(swarm, has_content=False)
+    report = service(1, volumes=["/srv/db:/reports"], deploy={"replicas": 0})
+    for version in (1, 2):
+        write_shop(project, hooked(version), report)
+        assert "leaves out" not in run(swarm, "deploy")
 
 
 def test_the_plan_says_which_files_do_not_fit(shop, project, monkeypatch):

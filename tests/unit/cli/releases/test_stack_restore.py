@@ -9,6 +9,8 @@ from unittest import mock
 import pytest
 
 from manager.data.restore_points import replaced
+from manager.releases.restores.restore_plans import for_0_10_0
+from pyswarm.api import CompletedVolume, RestoredCode, RestoredVolume, RestorePlan, StayingData
 from pyswarm.objects import GitSettings, GitSource, Replacement, Volume, VolumeMove
 from tests.golden.stage import Stage
 from tests.unit.cli_manager import at_terminal
@@ -91,7 +93,7 @@ def test_a_renamed_volume_returns_and_its_successor_stays(shop, project):
 def test_another_writer_of_a_volume_is_a_risk_and_runs_again(shop, project):
     release(shop, project)
     run(shop, f"service create --yes --name resizer --mount src=shop_uploads,dst=/u {pinned(1)}")
-    assert "also takes back what resizer wrote" in run(shop, ROLLBACK, 1)
+    assert "also changes shop_uploads, which resizer writes to" in run(shop, ROLLBACK, 1)
     restore(shop, accept="other-data-restored")
     shop.wait_for(lambda _: sum(task.service_name == "resizer" for task in shop.started) == 2 or None)
 
@@ -103,16 +105,33 @@ def test_a_narrowed_restore_says_what_stays_and_why(shop, project):
     assert "has no volume upload, only shop_data, shop_uploads" in run(
         shop, "stack restore shop --only upload", 1
     )
+    assert "`pyswarm volume restore --path PATH shop_uploads`" in plan
     restore(shop, "stack restore shop --only uploads", accept="files-older-than-database")
     assert (read_image(shop), list_restored(shop)) == (pinned(2), ["shop_uploads"])
 
 
-def test_a_time_without_a_copy_names_the_command_for_the_last_one(shop, project):
+@pytest.mark.parametrize("narrowing", ["", "--except data"])
+def test_a_time_without_a_copy_names_the_command_for_the_last_one(shop, project, narrowing):
     release(shop, project)
     later = shop.objects(lambda view: view.stack("shop").restore_points[-1].at) + 1
     shop.wait_for(lambda _: time.time() > later or None)
-    refusal = run(shop, f"stack restore shop --at {int(later)}", 1)
-    shop(*shlex.split(re.search("`pyswarm (.*?)`", refusal)[1]), "--dry-run")
+    refusal = run(shop, f"stack restore shop --at {int(later)} {narrowing}", 1)
+    plan = shop(*shlex.split(re.search("`pyswarm (.*?)`", refusal)[1]), "--dry-run")
+    assert ("you have left it out" in plan.stdout + plan.stderr) == bool(narrowing)
+
+
+def test_a_client_of_0_10_0_gets_a_plan_that_it_can_show_and_carry_out():
+    database, emptied = RestoredVolume(name="data", snapshot="1"), RestoredVolume(name="new", title="new")
+    plan = RestorePlan(
+        code=RestoredCode(stack="shop"),
+        volumes=(database, emptied),
+        completed=(CompletedVolume(name="uploads", title="uploads"),),
+        staying=(StayingData(title="queue", cause="older"), StayingData(title="/srv", cause="bind")),
+    )
+    old = for_0_10_0(plan)
+    assert old.volumes == (database,)
+    causes = {data.title: data.cause for data in old.staying}
+    assert causes == {"queue": "not-saved", "/srv": "bind", "uploads": "newest", "new": "not-saved"}
 
 
 def test_an_undo_does_not_migrate_again(shop, project):
