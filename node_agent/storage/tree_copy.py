@@ -56,7 +56,7 @@ def add_missing(source: Path, target: Path, *, link: bool = False) -> None:
 
 
 def update_tree(source: Path, target: Path) -> None:
-    """Bring a copy of `source` up to date, but remove nothing that only the copy has. No container may mount it."""
+    """Bring a copy of `source` up to date, but remove nothing that only the copy has. No container may write to it."""
     _TreeUpdate(source, target, overlay_attributes=True).run()
 
 

@@ -5,12 +5,13 @@ bound file is saved through a copy in the volume's own data directory. All calls
 
 import os
 import shutil
+import stat
 from collections.abc import Generator, Iterable
 from contextlib import contextmanager
 from pathlib import Path
 
 from node_agent.storage import confined, mounts
-from node_agent.storage.tree_copy import copy_into, copy_tree
+from node_agent.storage.tree_copy import copy_into, copy_tree, update_tree
 from node_agent.volumes.store import empty_directory, remove_tree, tree_size
 from pyswarm.errors import Invalid, NoSpace
 from pyswarm.host import durable, full_disk, presence
@@ -95,12 +96,21 @@ def _keep(path: Path, old: Path) -> None:
 def _fill(path: Path, source: Path) -> None:
     with _pinned(path) as target:
         if target.is_dir():
-            for name in os.listdir(target):  # noqa: PTH208 - only the names of a pinned directory are safe
-                confined.remove(target / name)
-            copy_tree(source, target, overlay_attributes=True)
+            _clear(target, source)
+            update_tree(source, target)
         else:
             _overwrite(target, source, path.name)
     mounts.sync_filesystem(path if path.is_dir() else path.parent)
+
+
+def _clear(target: Path, source: Path) -> None:
+    """Remove all but the directories that `source` has too, because a reader may have mounted one of them."""
+    staying = {name for name, status in confined.walk(source) if stat.S_ISDIR(status.st_mode)}
+    for name, status in list(confined.walk(target)):
+        if name not in staying or not stat.S_ISDIR(status.st_mode):
+            with confined.located(target, name) as path:
+                if path is not None:
+                    confined.remove(path)
 
 
 def _overwrite(target: Path, source: Path, name: str) -> None:

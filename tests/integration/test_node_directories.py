@@ -49,15 +49,32 @@ async def test_a_restore_replaces_the_files_in_place_and_keeps_the_old_ones(root
     assert read(bound) == {"rows": "new"}
 
 
-async def test_a_failed_restore_leaves_the_old_files(root, bound, monkeypatch):
-    moves, copy_tree = volume_moves(root), directories.copy_tree
+async def test_a_reader_that_has_mounted_a_subdirectory_sees_the_restored_files(root, bound):
+    for name in ("media", "later"):
+        (bound / name).mkdir()
+        (bound / name / "junk").touch()
 
-    def fill_disk(source, target, **options):
-        copy_tree(source, target, **options)
+    def fill(arriving):
+        (arriving / "media").mkdir(mode=0o750)
+        (arriving / "media" / "logo").touch()
+
+    moves, mounted = volume_moves(root), os.open(bound / "media", os.O_RDONLY)
+    moves.attach(NAME, str(bound), "")
+    await restore(moves, fill)
+    seen, mode = os.listdir(mounted), os.stat(mounted).st_mode & 0o777
+    os.close(mounted)
+    assert (seen, mode, list(bound.iterdir())) == (["logo"], 0o750, [bound / "media"])
+
+
+async def test_a_failed_restore_leaves_the_old_files(root, bound, monkeypatch):
+    moves, update_tree = volume_moves(root), directories.update_tree
+
+    def fill_disk(source, target):
+        update_tree(source, target)
         if source.name == "arriving":
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 
-    monkeypatch.setattr(directories, "copy_tree", fill_disk)
+    monkeypatch.setattr(directories, "update_tree", fill_disk)
     moves.attach(NAME, str(bound), "")
     with pytest.raises(Invalid, match="No space left"):
         await restore(moves)
