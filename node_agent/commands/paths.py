@@ -15,7 +15,7 @@ from node_agent.task_storage.disks.guard import DiskGuard
 from node_agent.task_storage.disks.inspection import is_on_own_disk
 from node_agent.task_storage.project import record
 from node_agent.threads import in_thread
-from node_agent.volumes import disk
+from node_agent.volumes import directories, disk
 from node_agent.volumes.copy import TAR, clone_links, digest, flush
 from node_agent.volumes.kept import KeptVolumes
 from node_agent.volumes.moves import VolumeMoves
@@ -48,7 +48,7 @@ class PathCommands:
             **on(ask.AttachPath, self._attach),
             **on(ask.CopyPaths, self._copy),
             **on(ask.CloneVolume, partial(self._sparing_source, self._clone)),
-            **on(ask.FindSwapObstacle, lambda request, _: in_thread(self._find_swap_obstacle, request.name)),
+            **on(ask.FindSwapObstacle, lambda r, _: in_thread(self._find_swap_obstacle, r.name, r.scratch)),
             **on(ask.SeedVolume, partial(self._sparing_source, self._seed)),
             **on(ask.MergeVolume, partial(self._sparing_source, self._merge)),
             **on(ask.SurveyFiles, self._survey_files),
@@ -174,12 +174,16 @@ class PathCommands:
         await _record_uploader(await in_thread(self._moves.data, request.name), request.uid, request.gid)
         return {}
 
-    def _find_swap_obstacle(self, name: str) -> str:
-        """New data is made among the node's volumes and renamed into place, which cannot reach another disk."""
+    def _find_swap_obstacle(self, name: str, scratch: str = "") -> str:
+        """New data is made among the node's volumes. It is copied into a node's directory, and otherwise renamed into
+        place, which cannot reach another disk."""
+        if is_directory_data(name):
+            path = self._moves.real_path(name)
+            if not scratch or path is None or not path.exists():
+                return ""
+            return directories.find_shortage(path, self._moves.data(scratch)) or ""
         data = self._moves.data(name)
-        if not is_directory_data(name) and any(
-            path.is_symlink() or path.is_mount() for path in (data, data.parent)
-        ):
+        if any(path.is_symlink() or path.is_mount() for path in (data, data.parent)):
             return (
                 f"the data of volume {name} cannot be replaced, because {data} is mounted or linked from another "
                 "place: give the service a bind mount of that place instead, and run this command again"

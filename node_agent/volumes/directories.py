@@ -13,6 +13,7 @@ from pathlib import Path
 from node_agent.storage import confined, mounts
 from node_agent.storage.tree_copy import copy_into, copy_tree, update_tree
 from node_agent.volumes.store import empty_directory, remove_tree, tree_size
+from pyswarm.docker.human import decimal_size
 from pyswarm.errors import Invalid, NoSpace
 from pyswarm.host import durable, full_disk, presence
 from pyswarm.objects.anonymous_volumes import is_within
@@ -68,7 +69,7 @@ def replace_content(path: Path, new: Path, old: Path) -> None:
         if is_file:
             path.touch()
     if not presence.exists(old):
-        _keep(path, old)
+        _keep(path, new, old)
     try:
         _fill(path, new)
     except Invalid:
@@ -77,12 +78,22 @@ def replace_content(path: Path, new: Path, old: Path) -> None:
         raise
 
 
-def _keep(path: Path, old: Path) -> None:
-    unfinished, usage = old.with_suffix(".partial"), shutil.disk_usage(old.parent)
+def find_shortage(path: Path, new: Path) -> str | None:
+    """Return which disk lacks the room for `replace_content`. The present files are kept on the disk of `new`."""
+    present, state = path.stat().st_size if path.is_file() else tree_size(path), shutil.disk_usage(new)
+    if present > state.free - full_disk.reserved_for_services(state.total):
+        return f"No space left in pyswarm's state directory to keep the {decimal_size(present)} of {path}"
+    needed = tree_size(new) - (0 if path.stat().st_dev == new.stat().st_dev else present)
+    if (lacking := needed - shutil.disk_usage(path).free) > 0:
+        return f"No space left for the restored files of {path}: its disk lacks {decimal_size(lacking)}"
+    return None
+
+
+def _keep(path: Path, new: Path, old: Path) -> None:
+    unfinished = old.with_suffix(".partial")
     remove_tree(unfinished)
-    size = path.stat().st_size if path.is_file() else tree_size(path)
-    if size > usage.free - full_disk.reserved_for_services(usage.total):
-        raise NoSpace(f"No space left to keep the present files of {path} in {old.parent}")
+    if shortage := find_shortage(path, new):
+        raise NoSpace(shortage)
     unfinished.mkdir()
     if path.is_file():
         copy_file(path, unfinished)

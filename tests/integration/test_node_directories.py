@@ -6,8 +6,10 @@ import shutil
 
 import pytest
 
+from node_agent.commands.paths import PathCommands
 from node_agent.volumes import directories
-from node_agent.volumes.store import VolumeStore
+from node_agent.volumes.store import LocalVolume, VolumeStore
+from pyswarm.api.node_commands import FindSwapObstacle
 from pyswarm.errors import Invalid
 from tests.volume_moves import volume_moves
 
@@ -61,7 +63,7 @@ async def test_a_reader_that_has_mounted_a_subdirectory_sees_the_restored_files(
     moves, mounted = volume_moves(root), os.open(bound / "media", os.O_RDONLY)
     moves.attach(NAME, str(bound), "")
     await restore(moves, fill)
-    seen, mode = os.listdir(mounted), os.stat(mounted).st_mode & 0o777
+    seen, mode = [entry.name for entry in os.scandir(mounted)], os.fstat(mounted).st_mode & 0o777
     os.close(mounted)
     assert (seen, mode, list(bound.iterdir())) == (["logo"], 0o750, [bound / "media"])
 
@@ -79,6 +81,16 @@ async def test_a_failed_restore_leaves_the_old_files(root, bound, monkeypatch):
     with pytest.raises(Invalid, match="No space left"):
         await restore(moves)
     assert read(bound) == {"rows": "old", "junk": ""}
+
+
+async def test_a_disk_without_room_is_known_before_any_file_changes(root, bound):
+    moves, scratch = volume_moves(root), VolumeStore(root).create(LocalVolume(name="scratch")).name
+    moves.attach(NAME, str(bound), "")
+    find_obstacle = PathCommands(moves, None, None).handlers()[FindSwapObstacle]
+    assert not await find_obstacle(FindSwapObstacle(name=NAME, scratch=scratch), None)
+    with (moves.data(scratch) / "rows").open("w") as file:
+        file.truncate(shutil.disk_usage(bound).total)
+    assert "No space left" in await find_obstacle(FindSwapObstacle(name=NAME, scratch=scratch), None)
 
 
 def test_a_restore_that_a_crash_has_interrupted_keeps_the_first_copy_of_the_old_files(tmp_path, bound):

@@ -87,6 +87,8 @@ class FindSwapObstacle(NodeRequest[str]):
 
     verb = "volume.swap-obstacle"
     name: str
+    scratch: str = ""
+    """For a node's directory: the volume with the new data, once that is filled."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

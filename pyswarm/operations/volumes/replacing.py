@@ -297,6 +297,7 @@ class _Replacement:
         )
         if self._replacement.fills_first:
             await fill(scratch)
+            await self._require_room(scratch)
             await self._send(replace(self._request, action="stop"))
         self.state = "stopped"
         self._on_event(StepBegun(Step.STOPPING))
@@ -308,6 +309,14 @@ class _Replacement:
             await fill(scratch)
         elif self._replacement.catch_up:
             await self._replacement.catch_up(scratch)
+
+    async def _require_room(self, scratch: Scratch) -> None:
+        """A directory's files are copied after the commit, when a full disk would keep the services down."""
+        for name in (volume.spec.name for volume in self._volumes if volume.node_path):
+            request = FindSwapObstacle(name=name, scratch=scratch.names[name])
+            work = partial(node_client.ask, self._client, request, node=scratch.node_ids[name])
+            if obstacle := await outlast_outages(self._client, work, ignore):
+                raise Invalid(obstacle)
 
     async def _read_volumes(self) -> list[Volume]:
         async def read() -> list[Volume]:
