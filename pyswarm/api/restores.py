@@ -9,6 +9,7 @@ from pyswarm.specs import ServiceSpec
 StayingCause = Literal[
     "older",
     "excluded",
+    "excluded-files",
     "newest",
     "database",
     "unchecked",
@@ -20,6 +21,7 @@ StayingCause = Literal[
     "lost",
 ]
 """`older`: it is intact, and its copy is older than the requested time. `excluded`: the request leaves it out.
+`excluded-files`: the same, although a database that may refer to its files goes back.
 `newest`: it still has all the files of that time. `database`: it may hold one, so it cannot take files back.
 `unchecked`: its node has not said whether it does. `unchanged`: the undone command left it alone.
 `unused`: the restored services do not mount it. `foreign`: it is not the stack's. `lost`: it has no copy, and its node
@@ -61,7 +63,7 @@ class RestoredCode(Message):
     older_files: tuple[str, ...] = ()
     """See `StackRevision`."""
     is_migrated: bool = False
-    """Whether the stack has already run this code on this data, so that no migration runs again."""
+    """Whether no migration runs: the stack has already run this code on this data, or the restore undoes just that."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1,10 +1,12 @@
 """A stack with a database, whose nodes play their part in checkpoints and restores."""
 
+import asyncio
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import contextmanager
 from dataclasses import replace
 
 from manager.mounts.volume_generations import kept_volume
+from pyswarm.client import Client
 from pyswarm.objects import Volume
 from pyswarm.rules.volumes.generations import generation_of
 from tests.unit.previews import running_with_domains
@@ -18,6 +20,14 @@ ROLLBACK = "stack rollback --with-data shop"
 def run(swarm, command: str, code: int | None = 0) -> str:
     result = swarm(*command.split(), code=code)
     return " ".join((result.stdout + result.stderr).split())
+
+
+def ask(swarm, work):
+    async def call():
+        async with Client.local(swarm.run_dir / "pyswarm.sock") as client:
+            return await work(client)
+
+    return asyncio.run(asyncio.wait_for(call(), 30))
 
 
 def mark_stored(swarm):

@@ -149,7 +149,7 @@ def _can_share_freeze(view: View, volumes: Sequence[Volume]) -> bool:
 def list_uncovered(view: View, stack: str) -> list[Omission]:
     """Return the stack's volumes that hold data and have no backups."""
     return [
-        Omission(name=volume.spec.name, cause="not-backed-up")
+        Omission(name=volume.node_path or volume.spec.name, cause="not-backed-up")
         for volume in _list_data_volumes(view, stack)
         if backup_settings(volume, view.settings) is None and not has_stand_in(volume, view.directories())
     ]

@@ -1,6 +1,7 @@
 """Plans a stack's restore by trying its definition out in a transaction, which the caller undoes. Does no I/O."""
 
 import math
+import shlex
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from datetime import UTC
@@ -10,6 +11,7 @@ from manager.core.factory import ObjectFactory
 from manager.core.planner import Transaction
 from manager.core.sealed import inputs_of, unpack
 from manager.core.state import View
+from manager.data.restore_points.checkpoint_plan import title
 from manager.data.restore_points.definitions import find_definition_at, find_definition_of
 from manager.data.risks.notes import volume_warnings
 from manager.mounts.removed_volumes import awaits_removal
@@ -72,7 +74,7 @@ def plan_restore(
 
     def stage(definition: StackDefinition) -> tuple[RestoredCode, list[str]]:
         id = definition.id if view.get(StackDefinition, definition.id) else ""
-        is_migrated = _is_exact_undo(goal, request)
+        is_migrated = _is_exact_undo(goal, request) or _undoes_deploy(goal, definition)
         number = definition.revision.number
         code = RestoredCode(stack=stack, revision=number, definition=id, at=goal.at, is_migrated=is_migrated)
         notes = _select_notes(view, stack, restores.restore(tx, factory, code, access))
@@ -130,6 +132,13 @@ def _is_exact_undo(goal: Goal, request: PlanRestoreRequest) -> bool:
     return goal.is_undo and all(omission.cause != "failed" for omission in goal.point.omitted)
 
 
+def _undoes_deploy(goal: Goal, definition: StackDefinition) -> bool:
+    """Return whether the code is that of the deploy which took the checkpoint, because the stack had none before."""
+    point = goal.point
+    is_first = point is not None and point.kind == "checkpoint" and not point.revision
+    return is_first and definition.revision.started_at <= goal.at
+
+
 def _pauses(service: Service, changed: Iterable[Volume]) -> bool:
     """A database server whose data stays keeps running, since it may have a queue only in its memory."""
     if server_of(service.spec.task) and not any(mounts_volume(service.spec, volume) for volume in changed):
@@ -163,8 +172,14 @@ def _choose_definition(view: View, past: Past, goal: Goal) -> tuple[StackDefinit
         return definition, []
     if definition := _find_in_history(view, past, math.inf):
         return definition, ["the code of that time is unknown, so the stack keeps its present code"]
+    saved = (view.by_name(Volume, entry.name) for entry in (goal.point.volumes if goal.point else ()))
+    commands = (
+        f"\n  pyswarm volume restore --at '{format_time(goal.at, UTC)}' {shlex.quote(title(volume))}"
+        for volume in filter(None, saved)
+    )
     raise NotFound(
-        f"stack {stack}: that backup has only data: deploy the stack's files first, and then restore"
+        f"stack {stack}: that restore point has only data. Deploy the stack's files first, or restore each volume"
+        + "".join(commands)
     )
 
 

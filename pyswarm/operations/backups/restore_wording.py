@@ -30,6 +30,7 @@ _ORIGINS = {
 }
 _STAYING: Mapping[StayingCause, str] = {
     "excluded": "you have left it out",
+    "excluded-files": "you have left it out, so restored rows do not get their deleted files back",
     "newest": "none of its files has been deleted since that time",
     "database": "it may hold a database, which old files could damage, so its deleted files do not come back",
     "unchecked": "its node did not say whether it holds a database, so its deleted files do not come back",

@@ -95,7 +95,7 @@ class _Chooser:
     def run(self, has_other_database: bool) -> Choice:
         goal, choice, candidates = self._goal, self._choice, self._candidates
         for name in (candidate.name for candidate in candidates):
-            if name in self._excluded or (self._only and name not in self._only):
+            if self._is_left_out(name):
                 choice.staying[name] = StayingData(title=name, cause="excluded")
         if goal.point and goal.point.is_removal:
             sources = (_source(goal.point, volume) for volume in list_saved(goal.point))
@@ -111,12 +111,19 @@ class _Chooser:
         if self._request.goal != "undo":
             self._choose_files(since, has_known_database=bool(leading))
 
+        if not leading.isdisjoint(choice.replaced):
+            for name in (c.name for c in candidates if not c.is_database and self._is_left_out(c.name)):
+                choice.staying[name] = StayingData(title=name, cause="excluded-files")
+
         # A database that stays may refer to any later file.
         self._mark_older_files(math.inf if has_other_database or leading - choice.replaced.keys() else since)
         is_partial = self._is_goal_too_old or bool(self._only or self._excluded)
         held = choice.staying.keys() | choice.completed.keys()
         holds_back = is_partial and any(c.name in held and not c.is_cache for c in candidates)
         return replace(choice, keeps_code=holds_back and leading.isdisjoint(choice.replaced))
+
+    def _is_left_out(self, name: str) -> bool:
+        return name in self._excluded or (bool(self._only) and name not in self._only)
 
     def _mark_older_files(self, since: float) -> None:
         """Mark the copies that may lack files from up to `since`. A server's own volumes have no such files."""

@@ -9,11 +9,12 @@ import pytest
 from manager.data.restore_points import checkpoints
 from manager.data.restore_points.checkpoint_plan import CheckpointPlan, plan_checkpoint
 from manager.data.restore_points.expiry import delete_expired, list_expired
+from pyswarm.api import PlanRestoreRequest
 from pyswarm.errors import Invalid, NoSpace, Outage
 from pyswarm.objects import DatabaseFiles, Volume, VolumeMove, VolumeOwner
 from pyswarm.rules.volumes.kept_data import lifetime
 from pyswarm.specs import VolumeSpec
-from tests.unit.restore_points import VERB, intercept, mark_stored, run
+from tests.unit.restore_points import VERB, ask, intercept, mark_stored, run
 from tests.unit.service_data import DATA, POSTGRES_16, postgres, report_content
 from tests.unit.stack_releases import history, hooked, pinned, service, settled, specs, write
 
@@ -227,7 +228,9 @@ def test_a_first_deploy_saves_the_files_that_a_nodes_directory_already_has(swarm
     write_shop(project, hooked(1), postgres(16, f"/srv/db:{DATA}"))
     assert "any files in /srv/db" in run(swarm, "stack plan")
     assert "took a checkpoint of /srv/db:" in run(swarm, "deploy")
-    assert len(points(swarm)) == 1
+    [point] = points(swarm)
+    request = PlanRestoreRequest(stack="shop", point=point.id)
+    assert ask(swarm, lambda client: client.plan_restore(request)).code.is_migrated, "it would migrate again"
 
 
 def test_an_empty_directory_that_no_task_has_used_refuses_no_migration(swarm, project):

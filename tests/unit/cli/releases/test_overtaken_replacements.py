@@ -1,17 +1,14 @@
 """A slow command never replaces a change that its plan did not see."""
 
-import asyncio
-
 import pytest
 
 from manager.data.backups.catalog import RestorePointCatalog
 from manager.mounts.volume_generations import with_loaded_data
 from pyswarm.api import PlanRefreshRequest, PlanRestoreRequest, ReplacementRequest
-from pyswarm.client import Client
 from pyswarm.errors import Conflict
 from pyswarm.objects import Volume
 from pyswarm.operations.backups.stack_restore import restore_stack
-from tests.unit.restore_points import VERB, mark_stored, run
+from tests.unit.restore_points import VERB, ask, mark_stored, run
 from tests.unit.service_data import DATA, POSTGRES_16, postgres, report_content
 from tests.unit.stack_releases import hooked, service, write
 
@@ -28,14 +25,6 @@ def shop(swarm, project):
     mark_stored(swarm)
     swarm.played.answers[VERB] = {}
     return swarm
-
-
-def ask(swarm, work):
-    async def call():
-        async with Client.local(swarm.run_dir / "pyswarm.sock") as client:
-            return await work(client)
-
-    return asyncio.run(asyncio.wait_for(call(), 30))
 
 
 def send(swarm, action, stack="shop", **fields):

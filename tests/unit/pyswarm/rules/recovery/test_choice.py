@@ -124,6 +124,12 @@ def test_a_restore_can_be_narrowed(narrowing, expected, keeps_code):
     assert choose(saved, DB, FILES, QUEUE, at=150, **narrowing).keeps_code == keeps_code
 
 
+def test_the_plan_says_that_left_out_files_may_be_missing_for_the_rows():
+    saved = past(with_volume(point(100), "queue"))
+    staying = choose(saved, DB, FILES, QUEUE, at=150, only=("db",)).staying
+    assert (staying["files"].cause, staying["queue"].cause) == ("excluded-files", "excluded")
+
+
 def test_a_database_is_not_parted_from_its_other_volumes():
     server = replace(DB, companions=["files"]), replace(FILES, companions=["db"])
     saved = past(point(100, files_after=0))
