@@ -4,6 +4,7 @@ import errno
 import fcntl
 import os
 import posixpath
+import shutil
 import stat
 from collections.abc import Container, Iterable, Iterator
 from contextlib import suppress
@@ -43,6 +44,15 @@ def copy_into(source: Path, root: Path, name: str) -> None:
         else:
             (target / base).unlink(missing_ok=True)
             copying.copy(base, source, target / base)
+
+
+def overwrite_file(source: Path, target: Path) -> None:
+    """Give a pinned file the content, owner and times of another. A mount of it would not follow a rename."""
+    with confined.open_regular(source) as content, confined.overwrite_regular(target) as file:
+        shutil.copyfileobj(content, file)
+    status = source.stat()
+    confined.set_owner_and_mode(target, status.st_uid, status.st_gid, status.st_mode)
+    os.utime(target, ns=(status.st_atime_ns, status.st_mtime_ns))
 
 
 def link_tree(source: Path, target: Path) -> None:

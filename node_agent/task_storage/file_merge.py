@@ -3,7 +3,6 @@
 import hashlib
 import os
 import posixpath
-import shutil
 import stat
 from collections.abc import Collection, Generator, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
@@ -11,7 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 
 from node_agent.storage import confined, mounts
-from node_agent.storage.tree_copy import copy_into, copy_tree
+from node_agent.storage.tree_copy import copy_into, copy_tree, overwrite_file
 from node_agent.task_storage.inspection import inspect
 from node_agent.volumes.point_files.names import JOURNALS, journals_of
 from pyswarm.errors import NoSuchFile
@@ -74,9 +73,8 @@ class Merge:
         """A database's files are valid only as a whole, and a process that has them open would not notice."""
         for parent in PurePosixPath(name).parents:
             is_server = any(_exists(self.data, str(parent / mark)) for mark in engines.SERVER_FILES)
-            if is_server or all(
-                _exists(self.data, str(parent / mark)) for mark in ("CURRENT", "LOCK")
-            ):  # LevelDB
+            is_leveldb = all(_exists(self.data, str(parent / mark)) for mark in ("CURRENT", "LOCK"))
+            if is_server or is_leveldb:
                 raise Obstacle(name, "is among a database's files: restore the whole volume instead")
         file = next((name.removesuffix(end) for end in (*JOURNALS, "-shm") if name.endswith(end)), name)
         is_database = _is_database_file(self.data, file)
@@ -111,7 +109,8 @@ class Merge:
             for name in names:
                 with _locate(self.data, temporary[name]) as copy, _locate(self.data, name) as target:
                     if name in self.mounted and _exists(self.data, name):
-                        _overwrite(self.source / name, target)
+                        with confined.entry(self.source / name) as saved, confined.entry(target) as current:
+                            overwrite_file(saved, current)
                     else:
                         copy.rename(target)
         mounts.sync_filesystem(self.data)
@@ -150,17 +149,3 @@ def _fingerprint(path: Path) -> object:
     elif stat.S_ISLNK(status.st_mode):
         content = confined.link_target(path)
     return status.st_mode, status.st_uid, status.st_gid, status.st_mtime_ns, content
-
-
-def _overwrite(source: Path, target: Path) -> None:
-    """Write into the existing file, because a mount of it would not follow a rename."""
-    with (
-        confined.entry(source) as saved,
-        confined.open_regular(saved) as content,
-        confined.entry(target) as current,
-    ):
-        with confined.overwrite_regular(current) as file:
-            shutil.copyfileobj(content, file)
-        status = saved.stat()
-        confined.set_owner_and_mode(current, status.st_uid, status.st_gid, status.st_mode)
-        os.utime(current, ns=(status.st_atime_ns, status.st_mtime_ns))

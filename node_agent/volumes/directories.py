@@ -3,7 +3,6 @@
 Nothing is mounted for them, so that removing such a volume, or the agent's state, can never reach the directory. A
 bound file is saved through a copy in the volume's own data directory. All calls block."""
 
-import os
 import shutil
 import stat
 from collections.abc import Generator, Iterable
@@ -11,7 +10,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from node_agent.storage import confined, mounts
-from node_agent.storage.tree_copy import copy_into, copy_tree, update_tree
+from node_agent.storage.tree_copy import copy_into, copy_tree, overwrite_file, update_tree
 from node_agent.volumes.store import empty_directory, remove_tree, tree_size
 from pyswarm.docker.human import decimal_size
 from pyswarm.errors import Invalid, NoSpace
@@ -110,7 +109,8 @@ def _fill(path: Path, source: Path) -> None:
             _clear(target, source)
             update_tree(source, target)
         else:
-            _overwrite(target, source, path.name)
+            with confined.path_in_root(source, path.name, symlinks=False) as saved:
+                overwrite_file(saved, target)
     mounts.sync_filesystem(path if path.is_dir() else path.parent)
 
 
@@ -122,19 +122,6 @@ def _clear(target: Path, source: Path) -> None:
             with confined.located(target, name) as path:
                 if path is not None:
                     confined.remove(path)
-
-
-def _overwrite(target: Path, source: Path, name: str) -> None:
-    """Write into the same file, because other containers may have it mounted."""
-    with (
-        confined.path_in_root(source, name, symlinks=False) as saved,
-        confined.open_regular(saved) as content,
-    ):
-        with confined.overwrite_regular(target) as file:
-            shutil.copyfileobj(content, file)
-        status = saved.stat()
-    confined.set_owner_and_mode(target, status.st_uid, status.st_gid, status.st_mode)
-    os.utime(target, ns=(status.st_atime_ns, status.st_mtime_ns))
 
 
 @contextmanager
