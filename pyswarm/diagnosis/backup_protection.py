@@ -35,7 +35,7 @@ from pyswarm.rules.volumes.directories import (
     OPT_OUT,
     has_stand_in,
     is_recorded,
-    opted_out_paths,
+    list_wanted_paths,
     written_path,
 )
 from pyswarm.rules.volumes.generations import has_current_backup
@@ -284,7 +284,8 @@ def _of_log(volume: Volume, cluster: Cluster, files: Protection) -> Protection:
 
 def _of_binds(directories: Sequence[Volume], services: Sequence[Service]) -> Iterator[Protection]:
     """Yield the written paths for which no volume stands. The system's own paths hold no data."""
-    opted_out = {(stack_of(service), path) for service in services for path in opted_out_paths(service.spec)}
+    stacks = group_by((service.spec for service in services), stack_of)
+    wanted = {stack: list_wanted_paths(specs) for stack, specs in stacks.items()}
     binds = ((path, service) for service in services for path in written_sources(service.spec, "bind"))
     unsaved = (
         (path, service)
@@ -292,7 +293,7 @@ def _of_binds(directories: Sequence[Volume], services: Sequence[Service]) -> Ite
         if not (is_system_path(path) or is_recorded(directories, stack_of(service), path))
     )
     for path, pairs in sorted(group_by(unsaved, lambda bind: bind[0]).items()):
-        writers = [service for _, service in pairs if (stack_of(service), path) not in opted_out]
+        writers = [service for _, service in pairs if path in wanted[stack_of(service.spec)]]
         if not writers:
             yield Protection(kind="bind", name=path, status=Status.OPTED_OUT)
             continue

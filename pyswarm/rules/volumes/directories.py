@@ -23,7 +23,7 @@ NO_BACKUP_LABEL = "pyswarm.bind.no-backup"
 """On a service: a JSON list with the targets of the mounts that have `backup: false`."""
 OPT_OUT = (
     "To leave it out, set `x-pyswarm: {backup: false}` on its mount, "
-    f"or give its service the label {BACKUP_LABEL}=false"
+    f"or give its services the label {BACKUP_LABEL}=false"
 )
 MEASURE_TIMEOUT = 4.0
 """Seconds for which a notice waits for `MeasurePath`."""
@@ -44,11 +44,13 @@ def written_paths(mounts: Iterable[Mount]) -> set[str]:
     return set(filter(None, map(written_path, mounts)))
 
 
-def opted_out_paths(spec: ServiceSpec) -> set[str]:
-    """Return the written paths that a service keeps out of the backups."""
+def _has_opted_out(spec: ServiceSpec) -> bool:
+    return "false" in (spec.labels.get(BACKUP_LABEL), spec.task.container.labels.get(BACKUP_LABEL))
+
+
+def _opted_out_paths(spec: ServiceSpec) -> set[str]:
+    """Return the written paths whose mounts have `backup: false`."""
     container = spec.task.container
-    if "false" in (spec.labels.get(BACKUP_LABEL), container.labels.get(BACKUP_LABEL)):
-        return written_paths(container.mounts)
     mounts = [mount for mount in container.mounts if mount.volume_labels.get(BACKUP_LABEL) == "false"]
     with suppress(KeyError, ValueError, TypeError):
         targets = json.loads(spec.labels[NO_BACKUP_LABEL])
@@ -69,9 +71,11 @@ def has_stand_in(volume: Volume, directories: Iterable[Volume]) -> bool:
 
 
 def list_wanted_paths(specs: Sequence[ServiceSpec]) -> set[str]:
-    """Return the paths that these services write to, and that none of them keeps out of the backups."""
-    paths = written_paths(mount for spec in specs for mount in spec.task.container.mounts)
-    return paths.difference(*map(opted_out_paths, specs))
+    """Return the paths that these services write to, except those that have opted out.
+
+    A mount opts its path out. A service's label speaks only for that service, since others may keep data there."""
+    paths = written_paths(m for spec in specs if not _has_opted_out(spec) for m in spec.task.container.mounts)
+    return paths.difference(*map(_opted_out_paths, specs))
 
 
 def writes_within(mounts: Iterable[Mount], directory: str) -> bool:

@@ -96,6 +96,12 @@ def test_only_written_data_on_the_nodes_own_disk_is_recorded(stage, mounts, opti
     assert not any(volume.node_path for volume in list_ordinary(stage.view.volumes()))
 
 
+def test_a_services_label_does_not_opt_out_for_another_writer(stage):
+    start(stage, "shop_browser", bind("/srv/db"), bind("/srv/media"), labels={"pyswarm.backup": "false"})
+    start(stage, "shop_db", bind("/srv/db"))
+    assert paths(stage) == ["/srv/db"]
+
+
 def test_an_outer_directory_takes_over_the_database_of_an_inner_one(stage):
     start(stage, "shop_db", bind("/srv/db"), database=POSTGRES)
     start(stage, "shop_web", bind("/srv"))
