@@ -19,6 +19,7 @@ from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Omission, Volume
 from pyswarm.plumbing.grouping import group_by
 from pyswarm.rules.data.contents import holds_database
+from pyswarm.rules.data.engines import REDIS, VALKEY
 from pyswarm.rules.stacks.revisions import in_progress
 from pyswarm.rules.volumes.backup_rules import backup_settings, exclusion
 from pyswarm.rules.volumes.changed_files import holds_unchanged_file
@@ -135,6 +136,9 @@ def merge_freezes(view: View, groups: Sequence[Group]) -> list[Group]:
 
 
 def _can_share_freeze(view: View, volumes: Sequence[Volume]) -> bool:
+    engines = {content.database.engine for v in volumes for content in v.contents if content.database}
+    if engines & {REDIS.name, VALKEY.name}:  # its data is as old as its save, which precedes the freeze
+        return False
     # The volumes of one freeze fail together and are pruned alike.
     settings = [backup_settings(volume, view.settings) for volume in volumes]
     is_alike = all(v.node_id == volumes[0].node_id for v in volumes) and all(

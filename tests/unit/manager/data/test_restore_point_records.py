@@ -11,7 +11,7 @@ from manager.data.restore_points.derived import derive_restore_points
 from manager.data.restore_points.recording import describe_volume, record_restore_point
 from manager.data.restore_points.retention import forget_pruned, select_spared
 from manager.images.plan import needed_images
-from pyswarm.objects import DatabaseFiles, DefinitionFile, TaskState, Volume, VolumeBackups
+from pyswarm.objects import DatabaseFiles, DefinitionFile, MountContent, TaskState, Volume, VolumeBackups
 from pyswarm.specs import BackupSpec
 from tests.unit.service_data import DATA, POSTGRES_16, postgres, report_content
 from tests.unit.stack_releases import pinned, service, write
@@ -113,6 +113,15 @@ def test_neighbours_share_a_freeze_that_is_known_to_be_short(shop, files, is_sha
     groups = [[replace(volume(shop, name), node_id="n1")] for name in (DATABASE, FILES)]
     merged = names_in(shop.objects(lambda view: merge_freezes(view, groups)))
     assert merged == ([[DATABASE, FILES]] if is_shared else [[DATABASE], [FILES]])
+
+
+def test_redis_shares_no_freeze_so_that_its_backup_has_the_time_of_its_save(shop):
+    configure(shop, DATABASE)
+    configure(shop, FILES)
+    redis = MountContent(target="/data", database=DatabaseFiles(engine="redis"))
+    groups = [[replace(volume(shop, name), node_id="n1")] for name in (DATABASE, FILES)]
+    groups[0][0] = replace(groups[0][0], contents=(redis,))
+    assert shop.objects(lambda view: merge_freezes(view, groups)) == groups
 
 
 @pytest.mark.parametrize(
