@@ -10,7 +10,7 @@ from pyswarm.api.node_commands import ListBackups, TransferProgress, VerifyBacku
 from pyswarm.errors import PermissionDenied
 from pyswarm.objects import Volume
 from pyswarm.objects.volume_operations import Copy
-from pyswarm.rules.volumes.directories import is_directory_data
+from pyswarm.objects.volumes import is_directory_data
 from pyswarm.specs import ServiceSpec
 
 _HARMLESS_VERBS = (ListBackups.verb, TransferProgress.verb, VerifyBackup.verb)

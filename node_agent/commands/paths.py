@@ -24,9 +24,9 @@ from pyswarm.api import node_commands as ask
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.host.path_status import path_status
 from pyswarm.objects.anonymous_volumes import clean_path
+from pyswarm.objects.volumes import is_directory_data
 from pyswarm.plumbing.concurrency import unbroken, within
 from pyswarm.rules.bundles.names import CONTENT
-from pyswarm.rules.volumes.directories import is_directory_data
 
 _MEASURE = r"""
 timeout 2 find "$1" -xdev -printf '%b\n' 2> /dev/null | awk '{ blocks += $1 } END { printf "%.0f ", blocks * 512 }'

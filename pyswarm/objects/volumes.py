@@ -485,3 +485,12 @@ def writes_to(task: Task, name: str) -> bool:
 def only_reads(task: Task, name: str) -> bool:
     """Return whether the task is a reader of the volume."""
     return any(volume_name(task, mount) == name for mount in mounts_of(task)) and not writes_to(task, name)
+
+
+DIRECTORY_PREFIX = "pyswarm-path-"
+"""Begins the name of each volume with a `node_path`, and so those of its restore points and scratch volumes."""
+
+
+def is_directory_data(name: str) -> bool:
+    """Return whether the volume of this name has files of a node's directory, which are for administrators."""
+    return name.startswith(DIRECTORY_PREFIX)

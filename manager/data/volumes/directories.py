@@ -13,11 +13,12 @@ from pyswarm.identity.stack_names import stack_labels, stack_of
 from pyswarm.identity.workloads import ONE_OFF, workload_of
 from pyswarm.objects import MountContent, Node, Service, Task, Volume
 from pyswarm.objects.anonymous_volumes import clean_path, is_within
+from pyswarm.objects.volumes import DIRECTORY_PREFIX
 from pyswarm.rules.data.mounts import is_system_path
 from pyswarm.rules.stacks.checkpoints import is_at_checkpoint
 from pyswarm.rules.tasks.constraints import meets_placement
 from pyswarm.rules.tasks.states import age_order
-from pyswarm.rules.volumes.directories import NAME_PREFIX, list_wanted_paths, written_path, written_paths
+from pyswarm.rules.volumes.directories import list_wanted_paths, written_path, written_paths
 from pyswarm.specs import ServiceSpec, VolumeSpec
 
 Place = tuple[str, str]
@@ -128,7 +129,7 @@ def _is_superseded(view: View, place: Place, places: Collection[Place]) -> bool:
 def new_record(view: View, stack: str, place: Place) -> Volume:
     (node_id, path), id = place, view.new_id()
     words = re.findall("[a-zA-Z0-9]+", f"{stack} {view.hostname(node_id)} {path}")
-    name = f"{NAME_PREFIX}{'-'.join(words)[:100]}-{id[:6]}"
+    name = f"{DIRECTORY_PREFIX}{'-'.join(words)[:100]}-{id[:6]}"
     spec = VolumeSpec(name=name, labels=stack_labels(stack) if stack else {})
     return Volume(id=id, spec=spec, node_path=path, node_id=node_id, stored_on=node_id)
 

@@ -12,7 +12,7 @@ from pyswarm.identity.stack_names import has_stack_label
 from pyswarm.identity.workloads import EXPANDS_TEMPLATES, RUN, workload_of
 from pyswarm.objects import Config, Node, NodeDescription, Secret, Task, volume_name
 from pyswarm.objects.anonymous_volumes import mounts_of
-from pyswarm.rules.volumes.directories import is_directory_data
+from pyswarm.objects.volumes import is_directory_data
 from pyswarm.specs import (
     PROJECT_LABEL,
     ContainerSpec,
@@ -159,9 +159,8 @@ def _expand_mount(number: int, mount: Mount, expand: Expand) -> Mount:
 
     driver, where = mount.volume_driver, ("mounts", number, "source")
     source = expand(where, mount.source)
-    if source != mount.source and is_directory_data(
-        source
-    ):  # the check of the user's role sees only the template
+    # The check of the user's role sees only the template.
+    if source != mount.source and is_directory_data(source):
         raise invalid_field(where, "a template cannot name the files of a node's directory")
     return replace(
         mount,

@@ -17,8 +17,6 @@ from pyswarm.rules.data.mounts import is_machine_path
 from pyswarm.rules.tasks.node_paths import bound_device
 from pyswarm.specs import Mount, ServiceSpec
 
-NAME_PREFIX = "pyswarm-path-"
-"""Begins the names of these records, and so of their restore points and scratch volumes."""
 NO_BACKUP_LABEL = "pyswarm.bind.no-backup"
 """On a service: a JSON list with the targets of the mounts that have `backup: false`."""
 OPT_OUT = (
@@ -27,11 +25,6 @@ OPT_OUT = (
 )
 MEASURE_TIMEOUT = 4.0
 """Seconds for which a notice waits for `MeasurePath`."""
-
-
-def is_directory_data(name: str) -> bool:
-    """Return whether the volume of this name has files of a node's directory, which are for administrators."""
-    return name.startswith(NAME_PREFIX)
 
 
 def written_path(mount: Mount) -> str | None:
