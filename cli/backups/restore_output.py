@@ -1,7 +1,8 @@
 """Prints the events and the report of a restore on a new machine."""
 
 import sys
-from collections.abc import Collection
+from collections.abc import Collection, Iterable, Mapping
+from datetime import UTC
 
 import click
 
@@ -16,10 +17,12 @@ from pyswarm.diagnosis import explanations
 from pyswarm.docker import human
 from pyswarm.errors import PyswarmError
 from pyswarm.identity.stack_names import stack_of
-from pyswarm.objects import Node, NodeState
+from pyswarm.objects import Node, NodeState, Volume
 from pyswarm.operations.backups.events import Notice
+from pyswarm.operations.backups.restore_wording import describe_deletions, describe_gap
 from pyswarm.plumbing.clock import Clock
 from pyswarm.rules.backups import rehearsal
+from pyswarm.rules.data.contents import holds_cache, holds_database
 from pyswarm.rules.domains.descriptions import utc
 from pyswarm.rules.volumes.held_volumes import services_needing
 from pyswarm.rules.volumes.volume_owners import display_name
@@ -88,7 +91,7 @@ def print_report(report: Report) -> None:
     status, local, plan = report.status, report.local, report.volumes
     if report.images.loaded:
         click.echo(f"Loaded images: {', '.join(image.partition('@')[0] for image in report.images.loaded)}")
-    for line in restored_lines(plan, status.now):
+    for line in restored_lines(plan, status.volumes, status.now):
         click.echo(line)
     if report.took_over:
         click.echo(
@@ -139,15 +142,32 @@ def age(moment: float, now: float) -> str:
     return f"{utc(moment)} ({human.ago(moment, now).lower()})" if moment else "an unknown time"
 
 
-def restored_lines(recovery: VolumeRecovery, now: float) -> list[str]:
+def restored_lines(recovery: VolumeRecovery, volumes: Collection[Volume], now: float) -> list[str]:
     """Return the lines that say how old the data on this node is."""
     restored = dict(sorted(recovery.restored.items()))
     lines = [f"Loaded volumes: {', '.join(map(recovery.shown, restored))}"] if restored else []
-    lines += [f"  {recovery.shown(name)}: data from {age(moment, now)}" for name, moment in restored.items()]
+    gaps = {volume.spec.name: _describe_missing_files(volume, volumes, restored) for volume in volumes}
+    lines += [
+        f"  {recovery.shown(name)}: data from {age(moment, now)}{gaps.get(name, '')}"
+        for name, moment in restored.items()
+    ]
     if recovery.local:
         kept = ", ".join(map(recovery.shown, recovery.local))
         lines.append(f"Kept this machine's data, which is newer than a backup: {kept}")
     return lines
+
+
+def _describe_missing_files(files: Volume, volumes: Iterable[Volume], times: Mapping[str, float]) -> str:
+    """Return a clause on the files that the rows of this volume's stack may lack, or ""."""
+    stack, files_at = stack_of(files), times.get(files.spec.name)
+    own = (volume for volume in volumes if stack_of(volume) == stack)
+    databases = (v for v in own if holds_database(v.contents) and not holds_cache(v.contents))
+    rows_at = [at for database in databases if (at := times.get(database.spec.name))]
+    if not (stack and files_at and rows_at) or holds_database(files.contents):
+        return ""
+    if max(rows_at) > files_at:  # a log has brought them further
+        return describe_gap(files_at, max(rows_at), UTC)
+    return describe_deletions(min(rows_at), files_at, UTC) if min(rows_at) < files_at else ""
 
 
 def lost_lines(recovery: VolumeRecovery, local: Node, cluster: explanations.Snapshot) -> list[str]:

@@ -65,6 +65,12 @@ def _show_plan(plan: RefreshPlan, request: PlanRefreshRequest) -> None:
     ]
     width = max(len(title) for title, _ in rows)
     lines += [f"  {title:{width}}  {text}" for title, text in rows]
+    if any(volume.database for volume in plan.volumes) and not all(
+        volume.database for volume in plan.volumes
+    ):
+        lines.append(
+            "  Files are copied after the databases, so rows may lack those that are deleted in between."
+        )
     lines.append(
         f"  {plan.source} is not changed. {plan.stack} keeps its code, domains, variables and passwords."
     )

@@ -91,6 +91,9 @@ class RestoredVolume(Message):
     complete_until: float | None = None
     """For the files of restored databases that no copy has in full: the files that were added before this time are
     all in the volume's copies. 0 if there is no such time."""
+    rows_at: float | None = None
+    """For files that were saved after the restored databases: the time of those. Their rows may refer to files that
+    were deleted in between."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

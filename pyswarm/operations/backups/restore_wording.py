@@ -103,17 +103,29 @@ def describe_source(plan: RestorePlan, source: RestoredVolume, zone: tzinfo | No
         text += ", since no log reaches later"
     if source.is_too_old:
         text += "; it is older than the database"
-    text += _describe_gap(source.complete_until, plan.at, zone)
+    text += describe_gap(source.complete_until, plan.at, zone) + describe_deletions(
+        source.rows_at, source.at, zone
+    )
     return f"{text}; goes to node {source.new_node}" if source.new_node else text
 
 
 def describe_completed(files: CompletedVolume, zone: tzinfo | None = None) -> str:
     copies = " and ".join(f"{_ORIGINS[copy.kind]} of {format_time(copy.at, zone)}" for copy in files.copies)
-    gap = _describe_gap(files.complete_until, files.at, zone)
+    gap = describe_gap(files.complete_until, files.at, zone)
+    gap += "".join(describe_deletions(copy.rows_at, copy.at, zone) for copy in files.copies)
     return f"keeps its files, and gets back the deleted ones from {copies}{gap}"
 
 
-def _describe_gap(start: float | None, end: float, zone: tzinfo | None) -> str:
+def describe_deletions(rows_at: float | None, files_at: float, zone: tzinfo | None) -> str:
+    """Return a clause for files that were saved after their rows, or "" without `rows_at`."""
+    if rows_at is None:
+        return ""
+    start, end = format_time(rows_at, zone), format_time(math.ceil(files_at), zone)
+    return f"; that copy lacks the files that were deleted between {start} and {end}"
+
+
+def describe_gap(start: float | None, end: float, zone: tzinfo | None) -> str:
+    """Return a clause for rows that are newer than their files' copy, or "" without `start`."""
     if start is None:
         return ""
     span = f"between {format_time(start, zone)} and" if start else "before"

@@ -13,8 +13,7 @@ from dataclasses import dataclass, field, replace
 from pyswarm.api import CompletedVolume, PlanRestoreRequest, RestoredVolume, StayingData
 from pyswarm.objects import MountContent, RestorePoint, SavedVolume
 from pyswarm.rules.backups.choice import Goal, Past, list_saved
-from pyswarm.rules.data.contents import holds_database
-from pyswarm.rules.data.engines import CACHE_ENGINES
+from pyswarm.rules.data.contents import holds_cache, holds_database
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -40,8 +39,7 @@ class Candidate:
 
     @property
     def is_cache(self) -> bool:
-        """Return whether it is a cache or a queue, which has no schema and is not expected to refer to files."""
-        return any(content.database and content.database.engine in CACHE_ENGINES for content in self.contents)
+        return holds_cache(self.contents)
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,6 +83,7 @@ class _Chooser:
         self._only = _add_companions(request.only, candidates)
         self._excluded = _add_companions(request.excluded, candidates)
         self._choice = Choice()
+        self._server_volumes = {n for c in candidates if c.has_database for n in (c.name, *c.companions)}
         self._lost = {candidate.name for candidate in candidates if not candidate.has_data}
         if request.is_plain:  # a volume that has started empty since is lost too
             self._lost |= {candidate.name for candidate in candidates if candidate.began_at > goal.at}
@@ -110,6 +109,7 @@ class _Chooser:
         leading = {c.name for c in candidates if c.is_database and not c.is_cache}
         if self._request.goal != "undo":
             self._choose_files(since, has_known_database=bool(leading))
+            self._mark_later_files(leading)
 
         if not leading.isdisjoint(choice.replaced):
             for name in (c.name for c in candidates if not c.is_database and self._is_left_out(c.name)):
@@ -127,13 +127,26 @@ class _Chooser:
 
     def _mark_older_files(self, since: float) -> None:
         """Mark the copies that may lack files from up to `since`. A server's own volumes have no such files."""
-        parts = {name for c in self._candidates if c.has_database for name in (c.name, *c.companions)}
         replaced, point = self._choice.replaced, self._goal.point
         # A recorded restore point took its files after its databases. The backups of earlier releases had no order.
         is_ordered = point is not None and bool(point.definition) and since < math.inf
-        for name in replaced.keys() - parts:
+        for name in replaced.keys() - self._server_volumes:
             if replaced[name].at < since and not (is_ordered and _in_goal(self._goal, name)):
                 replaced[name] = replace(replaced[name], is_too_old=True)
+
+    def _mark_later_files(self, databases: Collection[str]) -> None:
+        """Mark the copies that lack the files which were deleted after these databases had been saved."""
+        replaced, completed = self._choice.replaced, self._choice.completed
+        rows_at = min((replaced[name].at for name in databases if name in replaced), default=math.inf)
+
+        def mark(copy: RestoredVolume) -> RestoredVolume:
+            return replace(copy, rows_at=rows_at) if copy.at > rows_at else copy
+
+        for name in replaced.keys() - self._server_volumes:
+            replaced[name] = mark(replaced[name])
+        for name, files in completed.items():
+            if files.complete_until is None:  # otherwise an earlier copy has them, or their span is named
+                completed[name] = replace(files, copies=tuple(map(mark, files.copies)))
 
     def _list_open(self) -> Iterator[Candidate]:
         """Yield each candidate that has no decision by the time of its turn."""

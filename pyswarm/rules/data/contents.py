@@ -4,7 +4,7 @@ from collections.abc import Iterable
 
 from pyswarm.objects import DatabaseFiles, MountContent, Service, Volume
 from pyswarm.objects.anonymous_volumes import clean_path
-from pyswarm.rules.data.engines import is_server
+from pyswarm.rules.data.engines import CACHE_ENGINES, is_server
 from pyswarm.specs import Mount, ServiceSpec
 
 
@@ -49,6 +49,11 @@ def database_as_of(volume: Volume, subpath: str, at: float) -> DatabaseFiles | N
 def server_contents(contents: Iterable[MountContent]) -> list[MountContent]:
     """Return the contents that are a database server's files."""
     return [content for content in contents if is_server(content.database)]
+
+
+def holds_cache(contents: Iterable[MountContent]) -> bool:
+    """Return whether these are a cache or a queue, which has no schema and is not expected to refer to files."""
+    return any(content.database and content.database.engine in CACHE_ENGINES for content in contents)
 
 
 def holds_database(contents: Iterable[MountContent]) -> bool:

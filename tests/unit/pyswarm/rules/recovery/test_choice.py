@@ -84,6 +84,18 @@ def test_the_span_without_a_backup_begins_at_the_earlier_copy():
     assert (files.complete_until, files.at) == (101, 150)
 
 
+@pytest.mark.parametrize(("files_after", "rows_at"), [(0, None), (3, 100)])
+def test_files_that_were_saved_after_their_rows_are_marked(files_after, rows_at):
+    saved = past(with_volume(point(100, files_after=files_after), "queue"))
+    replaced = choose(saved, DB, FILES, QUEUE, at=100).replaced
+    assert {name: source.rows_at for name, source in replaced.items()} == {
+        "db": None,
+        "queue": None,
+        "files": rows_at,
+    }
+    assert choose(saved, LOST_DB, FILES).completed["files"].copies[0].rows_at == rows_at
+
+
 @pytest.mark.parametrize(
     ("ranges", "expected"),
     [([], [("db200", 200), ["files200"]]), ([log(100, 300)], [("db100", 300), ["files200"]])],
