@@ -154,10 +154,11 @@ class VolumeCommands:
             max_bytes=request.max_bytes,
             is_last_resort=request.is_last_resort,
         )
-        if not request.dry_run:
-            hooks = {name: _freeze_hooks(request.hooks.get(name, {})) for name in names}
-            await checkpoints.copy_volumes(root, request.copies, self._moves.hold(hooks, pause))
-        return {"unsaved": pause.unsaved}
+        if request.dry_run:
+            return {}
+        hooks = {name: _freeze_hooks(request.hooks.get(name, {})) for name in names}
+        at = await checkpoints.copy_volumes(root, request.copies, self._moves.hold(hooks, pause))
+        return {"unsaved": pause.unsaved, "at": at}
 
     async def _settle_group(self, request: ask.SettleVolumes, exchange: Exchange) -> Mapping[str, str]:
         generations = {name: from_json(fields) for name, fields in request.generations.items()}

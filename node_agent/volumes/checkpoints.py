@@ -2,7 +2,7 @@
 
 import asyncio
 import shutil
-from collections.abc import AsyncGenerator, Iterable, Mapping
+from collections.abc import AsyncGenerator, Callable, Iterable, Mapping
 from contextlib import asynccontextmanager
 from functools import partial
 from pathlib import Path
@@ -61,9 +61,10 @@ async def require_room(
         )
 
 
-async def copy_volumes(root: Path, copies: Mapping[str, str], freeze: Freeze) -> None:
-    """Create a kept volume for each volume, all from one snapshot. `copies` has their names, by the volumes' names."""
-    store = VolumeStore(root)
+async def copy_volumes(root: Path, copies: Mapping[str, str], freeze: Freeze) -> float:
+    """Create a kept volume for each volume, all from one snapshot, and return its time. `copies` has their names, by
+    the volumes' names."""
+    store, times = VolumeStore(root), list[float]()
     scratch = root / f".{RandomIds().new_id()}.backup"  # a restarted agent removes such directories
     try:
         for name in copies:
@@ -71,17 +72,19 @@ async def copy_volumes(root: Path, copies: Mapping[str, str], freeze: Freeze) ->
         directories = await in_thread(_locate, store, copies)
         await mirror(
             [(data, scratch / name) for data, name in zip(directories, copies, strict=True)],
-            partial(_briefly, freeze),
+            partial(_briefly, freeze, times.append),
         )
         await flush(scratch)
         await unbroken(asyncio.to_thread(_keep, store, scratch, copies))
+        return times[-1]
     finally:
         await unbroken(asyncio.to_thread(remove_tree, scratch))
 
 
 @asynccontextmanager
-async def _briefly(freeze: Freeze) -> AsyncGenerator[None]:
-    async with freeze():
+async def _briefly(freeze: Freeze, note_time: Callable[[float], None]) -> AsyncGenerator[None]:
+    async with freeze() as saved_at:
+        note_time(saved_at or SystemClock().now())
         try:
             async with asyncio.timeout(MAX_PAUSE):
                 yield

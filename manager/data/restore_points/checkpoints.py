@@ -173,11 +173,12 @@ class Checkpoints:
         for delay in (0.0, *RETRY_DELAYS):
             await asyncio.sleep(delay)
             kept = await self.controller.submit(partial(_reserve, batch))
-            deadline = self.clock.monotonic() + budget.seconds
+            started_at, deadline = self.clock.now(), self.clock.monotonic() + budget.seconds
             answer = await self._ask_about(batch, _request(batch, kept, budget), budget.seconds)
             if not isinstance(answer, PyswarmError):
                 now = self.clock.now()
-                attempt.saved |= {v.spec.name: describe_volume(v, now, kept=kept[v.spec.name]) for v in batch}
+                at = min(max(started_at, answer.get("at", now)), now)  # the node's clock may be wrong
+                attempt.saved |= {v.spec.name: describe_volume(v, at, kept=kept[v.spec.name]) for v in batch}
                 attempt.unsaved.update(answer.get("unsaved", ()))
                 if batch in attempt.plan.databases:
                     attempt.backup = {}

@@ -122,6 +122,8 @@ class Frozen(TypedDict):
 
     unsaved: NotRequired[Sequence[str]]
     """Why the copy lacks writes that a server such as Redis has only in memory."""
+    at: NotRequired[float]
+    """For a checkpoint: the time of its data. A node of 0.10.0 does not say."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

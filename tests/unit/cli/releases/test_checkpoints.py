@@ -294,6 +294,23 @@ def test_the_data_that_a_removed_stack_has_left_gets_one(shop, project):
     assert plan.stdout.count("loses the writes after") == 2 and "from a checkpoint" in plan.stdout
 
 
+def test_a_copy_has_the_time_of_its_freeze(shop, project, monkeypatch):
+    frozen_at = []
+
+    async def note_time(_):
+        frozen_at.append(shop.parts.clock.now())
+        shop.played.answers[VERB] = {"at": frozen_at[-1]}
+
+    intercept(shop, monkeypatch, note_time)
+    write_shop(project, hooked(2))
+    run(shop, "deploy")
+    database, files = points(shop)[0].volumes
+    assert [database.at, files.at] == frozen_at
+    assert "that copy lacks the files that were deleted between" in run(
+        shop, "stack rollback --with-data shop --dry-run"
+    )
+
+
 def test_files_that_fail_are_left_out(shop, project, monkeypatch):
     async def refuse_files(arguments):
         if "uploads" in arguments:
