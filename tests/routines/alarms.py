@@ -19,6 +19,8 @@ class Mail:
     at: float
     subject: str
     body: str = ""
+    server: str = ""
+    """The address from which it came."""
 
 
 def unresolved(mails: Sequence[Mail]) -> list[str]:

@@ -18,7 +18,8 @@ import yaml
 from tests.e2e.example_stacks import STACKS
 from tests.routines import registry
 from tests.routines.laptop import Laptop
-from tests.routines.visitors import Browser, VisitFailed, Visitor
+from tests.routines.ledger import Ledger, Span
+from tests.routines.visitors import PATIENCE, Browser, VisitFailed, Visitor
 
 _PROJECTS = Path(__file__).with_name("projects")
 _FIRST_START = 300
@@ -107,7 +108,7 @@ class App(ABC):
     async def open_to_visitors(self, reader: type[Visitor] = Visitor) -> None:
         self.visitors = [
             reader("pages", self.read_page, self.pages_need, self.pause),
-            Visitor("writes", self.add_record, self.records_need, 2 * self.pause),
+            Visitor("writes", self.change_records, self.records_need, 2 * self.pause),
         ]
         self._visiting = [asyncio.create_task(visitor.run()) for visitor in self.visitors]
 
@@ -124,6 +125,9 @@ class App(ABC):
         await self.store(record)
         self.acknowledged[record] = time.time()
         return record
+
+    async def change_records(self) -> None:
+        await self.add_record()
 
     async def about(self) -> dict:
         """Return the running app's `version` and `greeting`."""
@@ -221,8 +225,13 @@ class Shop(App):
     def __init__(self, laptop: Laptop, browser: Browser, directory: Path) -> None:
         super().__init__(laptop, browser, directory)
         self._last_migration = "0001_initial"
-        self._attached: set[str] | None = None
-        """The orders that were placed with a file. None while the app takes no files."""
+        self.ledger = Ledger()
+        self.takes_files = False
+        self.sends_reminders = False
+        self._visitors_orders: list[str] = []
+        """The orders that a visitor may delete, oldest first. Those of a routine are not among them."""
+        self._deletions = itertools.cycle((None, 0, -2))
+        """Which of them the next visit deletes: none, one that a backup may have, or a new one."""
         laptop.replace(
             directory / "app/shop/wsgi.py", "\napplication", "import time\ntime.sleep(10)\napplication"
         )
@@ -276,13 +285,36 @@ class Shop(App):
         return set(json.loads(await self._fetch("/orders"))["orders"])
 
     async def store(self, record: str) -> None:
-        if self._attached is not None:
+        if self.takes_files:
+            started = time.time()
             await self._fetch(f"/orders/{record}/attachment", record.encode())
-            self._attached.add(record)
+            self.ledger.uploads[record] = Span(started, time.time())
+        if self.sends_reminders:
+            await self._fetch("/reminders", {"name": record})
+            self.ledger.jobs[record] = time.time()
         await self._fetch("/orders", {"name": record})
 
+    async def change_records(self) -> None:
+        record = await self.add_record()
+        if record in self.ledger.uploads:
+            self._visitors_orders.append(record)
+        if len(self._visitors_orders) > 2 and (index := next(self._deletions)) is not None:
+            await self.delete(self._visitors_orders.pop(index))
+
+    async def delete(self, record: str) -> None:
+        """Delete an order with its file. Its reminder stays in the queue."""
+        self.acknowledged.pop(record, None)
+        started = time.time()
+        self.ledger.deletions[record] = Span(started, started + PATIENCE)  # if it gets no answer
+        await self._fetch(f"/orders/{record}/deletion", b"")
+        self.ledger.deletions[record] = Span(started, time.time())
+
+    async def release_reminders(self, last: str) -> None:
+        """Make all waiting reminders due, and queue one with this name behind them."""
+        await self._fetch("/reminders/release", {"last": last})
+
     def begin_attachments(self) -> None:
-        self._attached = set()
+        self.takes_files = True
         self.pages_need, self.records_need = ("web",), (*self.records_need, "web")
         for visitor in self.visitors:
             visitor.needs = (*visitor.needs, "web")
@@ -295,12 +327,13 @@ class Shop(App):
         """Return the orders whose file is missing or wrong."""
         orders = await self.stored_records()
         files = json.loads(await self._fetch("/attachments"))
-        return {order for order in orders & (self._attached or set()) if files.get(order) != order}
+        orders &= await self.stored_records()  # visitors delete orders meanwhile
+        return {order for order in orders & self.ledger.uploads.keys() if files.get(order) != order}
 
-    def at(self, url: str) -> Shop:
-        """Return the app as visitors of another stack see it."""
+    async def at(self, url: str) -> Shop:
+        """Return the app as visitors of another stack see it. What they do there stays out of this ledger."""
         other = copy.copy(self)
-        other.url = url
+        other.url, other.acknowledged, other.ledger = url, {}, copy.deepcopy(self.ledger)
         return other
 
     async def receipt(self, record: str) -> str:

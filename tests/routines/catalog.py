@@ -2,7 +2,7 @@
 
 from collections.abc import Collection
 
-from tests.routines import daily_work, data, recovery, releases, servers
+from tests.routines import daily_work, data, recovery, releases, servers, shop_features
 from tests.routines.playing import Routine, in_projects
 
 _START = (
@@ -48,19 +48,26 @@ ROUTINES = (
     Routine("reboot", servers.reboot_without_drain, needs=["volume-move"]),
     Routine("drain", servers.drain_and_reboot, maintenance_page=True),
     Routine("reboot-all", servers.reboot_all),
-    Routine("attachments", in_projects(recovery.add_attachments, ["shop"])),
+    Routine("attachments", in_projects(shop_features.add_attachments, ["shop"])),
     Routine("no-pause", releases.update_without_pause, needs=["attachments"]),
-    Routine("undo-release", in_projects(recovery.undo_release, ["shop"]), needs=["attachments"]),
-    Routine("refresh-staging", in_projects(recovery.refresh_staging, ["shop"]), needs=["attachments"]),
+    Routine("reminders", in_projects(shop_features.add_reminders, ["shop"]), needs=["attachments"]),
+    Routine("restore-file", in_projects(recovery.restore_file, ["shop"]), needs=["backup", "reminders"]),
+    Routine("undo-release", in_projects(recovery.undo_release, ["shop"]), needs=["reminders"]),
+    Routine("refresh-staging", in_projects(recovery.refresh_staging, ["shop"]), needs=["reminders"]),
+    Routine("undo-removal", recovery.restore_removed_stack, needs=["reminders"]),
     Routine(
         "database-apart",
         in_projects(recovery.move_database_apart, ["shop"]),
-        needs=["attachments"],
+        needs=["reminders"],
         maintenance_page=True,
     ),
-    Routine("point-in-time", in_projects(recovery.save_log, ["shop"]), needs=["backup", "attachments"]),
+    Routine("point-in-time", in_projects(recovery.save_log, ["shop"]), needs=["backup", "reminders"]),
     Routine("undo-delete", in_projects(recovery.undo_delete, ["shop"]), needs=["point-in-time"]),
     Routine("lost-database", recovery.restore_lost_server, needs=["point-in-time", "database-apart"]),
+    Routine("new-machine", in_projects(recovery.rehearse_on_new_machine, ["shop"]), needs=["point-in-time"]),
+    Routine(
+        "undo-restore", in_projects(recovery.restore_backup_and_undo, ["shop"]), needs=["backup", "reminders"]
+    ),
     Routine("named-volume", in_projects(data.name_anonymous_volume, ["blog", "shop"]), maintenance_page=True),
     Routine("failover-setting", in_projects(data.turn_on_failover), needs=["named-volume"]),
     Routine("bigger-server", servers.move_to_bigger_server, maintenance_page=True),

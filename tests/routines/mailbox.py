@@ -1,4 +1,4 @@
-"""The team's mailboxes, on a real SMTP server at the laptop's address."""
+"""The mailboxes of the team and of the shop's customers, on a real SMTP server at the laptop's address."""
 
 import email
 import email.policy
@@ -13,6 +13,8 @@ from tests.e2e.ssh_site import address_of
 from tests.routines.alarms import Mail
 
 ADDRESS, PORT = address_of(254), 2525
+CUSTOMERS = "@customers.test"
+"""The domain of the mailboxes whose many mails are not printed."""
 
 
 class Mailboxes:
@@ -41,9 +43,11 @@ class Mailboxes:
 
     async def handle_DATA(self, server, session, envelope) -> str:
         message = email.message_from_bytes(envelope.content, policy=email.policy.default)
-        mail = Mail(time.time(), str(message["Subject"]), message.get_body(("plain", "html")).get_content())
+        body = message.get_body(("plain", "html")).get_content()
+        mail = Mail(time.time(), str(message["Subject"]), body, server=session.peer[0])
         for recipient in envelope.rcpt_tos:
-            print(f"mail to {recipient}: {mail.subject}\n{mail.body}", flush=True)
+            if not recipient.endswith(CUSTOMERS):
+                print(f"mail to {recipient}: {mail.subject}\n{mail.body}", flush=True)
             self._mails[recipient.partition("@")[0]].append(mail)
         return "250 OK"
 

@@ -115,9 +115,10 @@ def _measure(project: Project, before: State, after: State) -> Cost:
 
 def _take_lost_writes(project: Project) -> dict[str, float]:
     """Read all records back. Those that are lost are forgotten, so that they count against one routine only."""
-    acknowledged = list(project.app.acknowledged)
-    stored = project.stored_records()
-    return {record: project.app.acknowledged.pop(record) for record in acknowledged if record not in stored}
+    acknowledged = project.app.acknowledged
+    missing = set(acknowledged) - project.stored_records()
+    # A visitor may have deleted a record meanwhile.
+    return {record: at for record in sorted(missing) if (at := acknowledged.pop(record, None))}
 
 
 def _count_restarts(app: App, before: State, after: State) -> dict[str, int]:
