@@ -61,7 +61,7 @@ from pyswarm.api.node_commands import (
     VerifyBackup,
     read,
 )
-from pyswarm.errors import Conflict, Invalid, NoSuchObject, PyswarmError, Unavailable
+from pyswarm.errors import Conflict, Invalid, NoSuchObject, Outage, PyswarmError, Unavailable
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.logs.batches import unpacked
 from pyswarm.logs.search import searched
@@ -198,7 +198,7 @@ class AgentStreams:
                         yield await self._filter_reply(first, reply, peer)
                         if reply.kind in ("result", "error"):
                             return
-            raise Unavailable(f"the connection to node {conversation.node_name} was lost")
+            raise Outage(f"the connection to node {conversation.node_name} was lost")
 
     async def _check_directory(self, name: str) -> None:
         """If the volume stands for a node's directory, raise the node's reason not to write there."""

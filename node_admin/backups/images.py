@@ -12,8 +12,10 @@ from pyswarm.api.node_commands import LoadImages, NodeRequest, RestoreImage, Sav
 from pyswarm.errors import PyswarmError, Unavailable
 from pyswarm.images.image_sources import ImageSources, find_sources
 from pyswarm.objects import Service
+from pyswarm.operations.backups.events import Notice
 from pyswarm.plumbing.concurrency import run_all
 from pyswarm.remote import node_client
+from pyswarm.remote.resuming import outlast_outages
 from pyswarm.restic import image_snapshots
 from pyswarm.restic.repository import Repository, is_missing
 from pyswarm.rules.backups.image_rules import ImageSnapshot, images_of, service_images, snapshot_to_restore
@@ -111,12 +113,16 @@ async def _download(
         request = RestoreImage(
             reference=image, to=repository.to, secret=repository.secret, snapshot=snapshot.id
         )
+
+        async def load() -> None:
+            await node_client.ask(
+                client, request, say=lambda line: on_event(Loading(image, json.loads(line)["done"]))
+            )
+
         async with locks[f"name {image.partition('@')[0]}"], locks[snapshot.image_id], turns:
             on_event(Loading(image))
             try:
-                await node_client.ask(
-                    client, request, say=lambda line: on_event(Loading(image, json.loads(line)["done"]))
-                )
+                await outlast_outages(client, load, lambda text: on_event(Notice(text)))
             except PyswarmError as error:
                 failures[image] = f"its backup {snapshot.id[:8]} cannot be restored ({error})"
             on_event(LoadingEnded(image))
