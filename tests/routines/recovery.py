@@ -224,7 +224,7 @@ def rehearse_on_new_machine(shop: Project) -> None:
     later = call(app.add_record())
     _wait_for_log(shop, time.time())
 
-    shop.may_warn("rehearsal")
+    shop.may_warn("this cluster is a restored copy")
     restore = _command(shop, "Restoring on a new machine", "--from", _destination(shop, secret="restic.env"))
     with ThreadPoolExecutor() as pool:
         command = pool.submit(
