@@ -912,8 +912,8 @@ class BackupSpec(Message):
     """Where restic stores a volume's backups, and how many it keeps."""
 
     to: str
-    """A directory on the node, `sftp:user@host:/path` or `s3:https://host/bucket`. A volume leaves this and `secret`
-    empty to use the cluster's destination."""
+    """A directory on the node, `sftp:user@host:/path` or `s3:https://host/bucket`. Empty in a volume that uses the
+    cluster's destination."""
     secret: str
     """Name of a secret with NAME=value lines for restic, such as RESTIC_PASSWORD and AWS_ACCESS_KEY_ID."""
     every: float = 0.0

@@ -12,7 +12,7 @@ from manager.data.state_backups import destination
 from manager.store.backup import Backup, is_encrypted
 from manager.store.backup_images import archives
 from node_admin import initializing, state_backups
-from node_admin.backups import directories, images, recovery, services, survivors, volumes
+from node_admin.backups import images, recovery, services, survivors, volumes
 from node_admin.backups.journal import START_AGAIN, Journal, existing_node, read_journal, workspace
 from node_admin.backups.log_replay import replay_logs
 from node_admin.backups.recovery import VolumeRecovery
@@ -265,7 +265,7 @@ class _DataRestore:
         await downloads.wait_for_earlier()
         groups, used = await recovery.remaining_groups(client, self.backup, self.request.stacks)
         plan = recovery.plan(groups, await client.get(Node, "self"), survey, self.journal.backup_times, used)
-        await directories.spare_present_files(client, plan, self.on_event)
+        await recovery.spare_present_files(client, plan, self.on_event)
         file_error = None
         if isinstance(self.request.source, Path) and (plan.needed or self.journal.file_images is None):
             try:

@@ -14,13 +14,14 @@ from node_admin.backups.restore_events import Loading, LoadingEnded, OnEvent
 from node_admin.backups.survivors import Survey
 from node_admin.backups.volumes import cluster_view
 from pyswarm.api.node_commands import Backup as VolumeBackup
-from pyswarm.api.node_commands import ListBackups
+from pyswarm.api.node_commands import ListBackups, ProbePaths
 from pyswarm.client import Client
 from pyswarm.errors import Conflict, PyswarmError, Unavailable, Unconfirmed, accept_flags
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Cluster, Node, Secret, Service, Volume
+from pyswarm.objects.anonymous_volumes import is_within
 from pyswarm.objects.volume_operations import Restore
-from pyswarm.operations.backups.events import Notice, Transferring
+from pyswarm.operations.backups.events import Notice, OnNotice, Transferring
 from pyswarm.operations.backups.progress import follow_group
 from pyswarm.operations.backups.volume_restore import older_backup_remedy
 from pyswarm.operations.volumes.copies import arrived
@@ -339,3 +340,22 @@ def _backup_time(volume: Volume, group: _Listings, at: int | None) -> float:
     with suppress(PyswarmError):
         return choose_group(backups, name, _reference(at), volume.backups.series)[name]["time"]
     return 0.0
+
+
+async def spare_present_files(client: Client, recovery: VolumeRecovery, on_notice: OnNotice) -> None:
+    """Take the directories out of `recovery.needed` whose restore would replace files on this machine."""
+    local, taken = await client.get(Node, "self"), list[str]()
+    for volume in sorted((v for v in recovery.needed.values() if v.node_path), key=lambda v: v.node_path):
+        name, path = volume.spec.name, volume.node_path
+        command = f"`pyswarm volume restore --only --node {local.id} {name}`"
+        status = (await node_client.ask(client, ProbePaths(paths=(path,)))).get(path)
+        if any(is_within(path, other) for other in taken):
+            recovery.lost[name] = (
+                f"another node or stack has the same path. To use this one's files, run {command}"
+            )
+            del recovery.needed[name]
+        elif status and status["has_content"]:
+            await client.bind(volume, local.id, loaded=True)
+            on_notice(Notice(f"{path} has files on this machine, which stay. To replace them, run {command}"))
+            del recovery.needed[name]
+        taken.append(path)

@@ -111,6 +111,7 @@ OWN_ARGUMENTS: Mapping[str, str] = {
     Code.VOLUME_DIVERGED: "kept volume",
     Code.VOLUME_ELSEWHERE: "volume",
     Code.VOLUME_EXCLUSIVE: "volume",
+    Code.VOLUME_FILE_HELD: "path",
     Code.VOLUME_STARTED_EMPTY: "kept volume",
     Code.VOLUME_WENT_BACK: "kept volume",
     Code.WAITING_FOR_DISK: "paths source volumes",
@@ -130,7 +131,7 @@ _OWN = """
     port-closed volume-starts-empty database-port-published other-files-read old-password-needed
     data-has-other-password replica-passed-over live-data-passed-over
     variables-inherited preview-gets-values
-    writes-lost data-replaced files-older-than-database
+    writes-lost data-replaced files-older-than-database migration-without-checkpoint
     home-may-still-write replicas-end failover-ends backups-end backup-schedule-ends backup-hook-removed
     unknown-acceptance retention-shortened setting-ignored syntax-outdated project-renamed static-address-shared
     override-file-unused dotenv-overridden variables-unused variables-not-generated build-node-chosen

@@ -15,7 +15,7 @@ from node_agent.volumes.backup import BackupJob, VolumeBackups
 from node_agent.volumes.copy import VolumeSender
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.restic.repository import Repository, run_restic
-from tests.integration.test_volume_snapshots import MIB, mounted
+from tests.integration.loop_disks import MIB, mounted
 from tests.integration.volume_trees import change_tree, describe_tree, fill_tree
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("restic")]

@@ -8,7 +8,7 @@ import stat
 import subprocess
 import sys
 from collections.abc import Iterator
-from contextlib import aclosing, asynccontextmanager, contextmanager, nullcontext
+from contextlib import aclosing, asynccontextmanager, nullcontext
 from pathlib import Path
 
 import pytest
@@ -20,33 +20,13 @@ from node_agent.volumes.mirror import MIRROR, mirror
 from node_agent.volumes.store import LocalVolume, VolumeStore
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import Generation
+from tests.integration.loop_disks import MIB, mounted
 from tests.integration.transfer_pair import send_snapshot
 from tests.integration.volume_trees import CAPABILITY, change_tree, describe_tree, fill_tree
 from tests.integration.volume_worker import Worker
 from tests.volume_moves import volume_moves
 
 pytestmark = pytest.mark.root
-
-MIB = 1 << 20
-
-
-@contextmanager
-def mounted(directory: Path, kind: str, size: int) -> Iterator[Path]:
-    if shutil.which(f"mkfs.{kind}") is None:
-        pytest.skip(f"mkfs.{kind} is needed")
-    image, point = directory / f"{kind}.img", directory / kind
-    point.mkdir()
-    with image.open("wb") as file:
-        file.truncate(size)
-    subprocess.run([f"mkfs.{kind}", "-q", image], check=True, capture_output=True)
-    done = subprocess.run(["mount", "-o", "loop", image, point], check=False, capture_output=True, text=True)
-    if "unknown filesystem type" in done.stderr:
-        pytest.skip(f"this kernel has no {kind}")
-    assert done.returncode == 0, done.stderr
-    try:
-        yield point
-    finally:
-        subprocess.run(["umount", "--lazy", point], check=True)
 
 
 @pytest.fixture(params=["ext4", "xfs", "btrfs"])
@@ -321,6 +301,7 @@ async def test_a_copy_that_is_repeated_after_a_power_cut_keeps_the_old_data_once
 CRASH = """
 import asyncio, os, pathlib, sys
 from node_agent.volumes import moves
+from tests.integration.loop_disks import MIB, mounted
 from tests.integration.transfer_pair import send_snapshot
 from pyswarm.plumbing.clock import SystemClock
 exchange = moves.mounts.exchange

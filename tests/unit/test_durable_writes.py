@@ -41,6 +41,7 @@ EXCEPTIONS = {
     "node_agent/task/records.py": "on a tmpfs, six times per task start",
     "node_agent/network/attached_tasks.py": "on a tmpfs, at every task start",
     "node_agent/task_storage/file_merge.py": "it syncs the file system once before all renames, and once after",
+    "node_agent/archive/staging.py": "a copy's scratch files",
     "cli/extraction.py": "a user's copy, which cp does not sync",
     "node_agent/archive/tar_files.py": "a user's copy, which cp does not sync",
     "cli/machine/lab_hardware.py": "a lab's throwaway disk",

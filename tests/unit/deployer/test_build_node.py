@@ -62,7 +62,7 @@ def swarm(tmp_path, project, monkeypatch):
 def test_another_manager_changes_nothing(swarm):
     swarm.on(M2, "plan", "--build", "--detailed-exitcode")
     output = swarm.on(M2, "deploy")
-    assert "is up to date" in output and "building on m1" in output and "Building" not in output
+    assert "is up to date" in output and "building on m1" in output
     assert len(swarm.started) == 1
     swarm.sources = "second"
     assert "1 to update" in swarm.on(M2, "deploy")

@@ -116,13 +116,13 @@ def test_prune_lists_the_volumes_first_and_deletes_only_those(tmp_path):
 def test_plan_and_deploy_warn_about_paths_whose_data_is_not_kept(tmp_path):
     file = tmp_path / "stack.yml"
     file.write_text(
-        f"services: {{db: {{image: busybox, volumes: [/var/lib/db, '{tmp_path}:/a:ro', '/usr:/b']}}}}"
+        f"services: {{db: {{image: busybox, volumes: [/var/lib/db, '{tmp_path}:/a:ro', '/srv:/b']}}}}"
     )
     with cluster(tmp_path) as manager:
         for command in (("plan",), ("deploy", "--detach", "--resolve-image", "never")):
             output = manager("stack", *command, "-c", str(file), "app", code=None).output
             assert "empty anonymous volume at /var/lib/db" in output
-            assert "/usr does not move" in output
+            assert "/srv does not move" in output
 
 
 def test_an_images_volume_counts_unless_a_mount_covers_it():

@@ -19,6 +19,7 @@ USES = [{"environment": ["URL=db://a:${KEY}@db", "MODE=${MODE:-a}"]}, {"secrets"
 
 
 def deploy(swarm, project, stack="shop", version=1, use=USES[0], code=0):
+    swarm.played.answers["volume.checkpoint"] = {}
     write(
         project,
         {"db": service(volumes=["data:/db"], **use), "web": hooked(version, volumes=["files:/files"])},

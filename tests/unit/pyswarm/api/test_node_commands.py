@@ -24,6 +24,7 @@ from node_agent.commands.images.transfer import TransferCommands
 from node_agent.commands.machine import MachineCommands
 from node_agent.commands.node import NodeCommands
 from node_agent.commands.paths import PathCommands
+from node_agent.commands.point_files import PointFileCommands
 from node_agent.commands.previews import PreviewCommands
 from node_agent.commands.proxy import ProxyCommands
 from node_agent.commands.reboot import RebootCommands
@@ -133,6 +134,7 @@ def test_each_command_has_exactly_one_handler() -> None:
         VolumeCommands(*[nothing] * 5),
         PreviewCommands(*[nothing] * 5),
         PathCommands(*[nothing] * 3),
+        PointFileCommands(*[nothing] * 3),
         DatabaseCommands(*[nothing] * 4),
         DatabaseLogCommands(*[nothing] * 5),
         DockerCommands(Path(), *[nothing] * 3),
