@@ -211,9 +211,11 @@ def _restore(
     restored = replace(contents.snapshot(tx.view, stack), sources=content.sources, declared=content.declared)
     steps = find_steps(restored.services) & contents.specs_by_name(restored).keys()
     skipped_before = (name for name, origin in plan.origins.items() if name in origin.skipped_steps)
-    skip = steps if plan.code and plan.code.is_migrated else plan.skip
-    skipped = skipped_steps.resolve_names(stack, (*skip, *steps.intersection(skipped_before)), steps)
-    response = skipped_steps.apply(tx, skipped, response)
+    skipped = skipped_steps.resolve_names(stack, (*plan.skip, *steps.intersection(skipped_before)), steps)
+    # Data that is migrated needs no step, but a later return to this revision may bring other data.
+    response = skipped_steps.apply(
+        tx, sorted(steps) if plan.code and plan.code.is_migrated else skipped, response
+    )
     revision = StackRevision(
         id="",
         stack=stack,

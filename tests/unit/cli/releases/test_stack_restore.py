@@ -9,6 +9,7 @@ from unittest import mock
 import pytest
 
 from manager.data.restore_points import replaced
+from manager.releases import rollbacks, skipped_steps
 from manager.releases.restores.restore_plans import for_0_10_0
 from pyswarm.api import CompletedVolume, RestoredCode, RestoredVolume, RestorePlan, StayingData
 from pyswarm.objects import GitSettings, GitSource, Replacement, Volume, VolumeMove
@@ -140,3 +141,12 @@ def test_an_undo_does_not_migrate_again(shop, project):
     with mock.patch.object(replaced, "make_commands_due", return_value=[]) as make_commands_due:
         restore(shop, "stack restore shop --undo")
     assert not make_commands_due.called
+
+
+def test_a_step_that_an_undo_has_skipped_is_not_skipped_for_good(shop, project):
+    release(shop, project)
+    restore(shop)
+    with mock.patch.object(rollbacks, "find_steps", return_value={"shop_web"}):
+        with mock.patch.object(skipped_steps, "_skip") as skip:
+            restore(shop, "stack restore shop --undo")
+    assert (skip.call_count > 0, history(shop)[-1].skipped_steps) == (True, ())
