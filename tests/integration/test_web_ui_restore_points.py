@@ -1,6 +1,7 @@
 """A stack's restore points in a browser: the history's list, and restoring from the command line's plan."""
 
 import asyncio
+import math
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import replace
@@ -75,7 +76,10 @@ def swapping(swarm):
 def test_a_stack_is_restored_from_the_shown_plan_and_that_is_undone(released, tmp_path):
     (checkpoint,) = released.objects(lambda view: list(view.all(RestorePoint)))
     shown_at = format_time(checkpoint.at, ZoneInfo(ZONE))
-    printed = run(released, f"{ROLLBACK} --dry-run").replace(format_time(checkpoint.at), shown_at)
+    printed = run(released, f"{ROLLBACK} --dry-run")
+    for volume in checkpoint.volumes:
+        for at in volume.at, math.ceil(volume.at):
+            printed = printed.replace(format_time(at), format_time(at, ZoneInfo(ZONE)))
     with open_history(released, tmp_path) as page:
         items, dialog = page.locator(".revisions li"), page.get_by_role("dialog")
         plan, start = (

@@ -364,6 +364,7 @@ def test_the_first_replica_inherits_what_the_first_pre_deploy_writes(swarm, proj
 
 
 def test_the_command_of_a_failed_renewal_does_not_replace_the_data(swarm, project, monkeypatch):
+    swarm.played.answers["volume.checkpoint"] = {}
     write_shop(project, web=hooked(1))
     run(swarm, "stack deploy")
     report_content(swarm, "shop_web", "/data", image_volumes=("/data",), written_volumes=("/data",))
