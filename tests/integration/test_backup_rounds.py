@@ -29,7 +29,9 @@ def starts(tmp_path, monkeypatch):
         f"""#!/bin/sh
 for word; do case $word in -*) ;; *) break;; esac; done
 case $RESTIC_CACHE_DIR$word in {tmp_path}/restic*|/unlock) echo $word >> {log};; esac
-case "$word $*" in backup*'--tag=b '*|forget*) if [ -e {tmp_path}/fail-$word ]; then echo no $word >&2; exit 1; fi;; esac
+case "$word $*" in backup*'--tag=b '*|forget*)
+    if [ -e {tmp_path}/fail-$word ]; then echo no $word >&2; exit 1; fi;;
+esac
 exec {shutil.which("restic")} "$@"
 """
     )
