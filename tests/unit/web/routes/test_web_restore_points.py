@@ -37,7 +37,10 @@ async def signed_in(swarm):
 
 
 async def open_plan(ui):
-    socket = await ui.http.ws_connect("/api/stacks/shop/restore?at=now", origin=ui.origin)
+    (point,) = (await ui("GET", "/api/stacks/shop/restore-points"))["points"]
+    socket = await ui.http.ws_connect(
+        "/api/stacks/shop/restore", params={"at": point["time"]}, origin=ui.origin
+    )
     assert not (await socket.receive_json())["plan"]["risks"]
     return socket
 
