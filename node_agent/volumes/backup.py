@@ -8,7 +8,7 @@ import asyncio
 import json
 from collections import Counter, defaultdict
 from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Iterable, Mapping, Sequence
-from contextlib import ExitStack, aclosing, asynccontextmanager, contextmanager, suppress
+from contextlib import aclosing, asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from pathlib import Path
@@ -450,12 +450,14 @@ class VolumeBackups:
         They are deleted in the background, which takes seconds for many files. If the agent crashes, the next agent
         removes them.
         """
-        with ExitStack() as stack:
-            directories = [self._root / f".{RandomIds().new_id()}.backup" for _ in range(count)]
+        directories = [self._root / f".{RandomIds().new_id()}.backup" for _ in range(count)]
+        try:
             for directory in directories:
-                stack.callback(lambda path: self.deletions.start(_delete_scratch(path)), directory)
                 await in_thread(directory.mkdir, mode=0o700, parents=True)
             yield directories
+        finally:
+            for directory in directories:
+                self.deletions.start(_delete_scratch(directory))
 
     async def _run(
         self, repository: Repository, directory: Path, *arguments: str, meter: Meter | None = None
