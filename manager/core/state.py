@@ -15,8 +15,10 @@ from pyswarm.identity.stack_kinds import StackKind, classify_stack
 from pyswarm.identity.stack_names import previewed_name, stack_of
 from pyswarm.objects import (
     KINDS,
+    Closure,
     Cluster,
     Config,
+    CopySetting,
     DefinitionFile,
     EncryptionPolicy,
     GitSource,
@@ -30,6 +32,7 @@ from pyswarm.objects import (
     Secret,
     Service,
     StackDefinition,
+    StackOrder,
     StackPreviews,
     StackRevision,
     StackVariables,
@@ -43,6 +46,7 @@ from pyswarm.objects.kinds import KIND_OF
 from pyswarm.objects.volume_operations import Copy, Restore
 from pyswarm.plumbing.clock import IdSource
 from pyswarm.rules.backups.reference import BackupReference
+from pyswarm.rules.backups.rehearsal import is_rehearsal
 from pyswarm.rules.domains.syntax import wildcard_for
 from pyswarm.rules.tasks.states import live, slot_key
 from pyswarm.specs import ClusterSpec, FileReference, TaskSpec, base_name, domain_secrets
@@ -543,6 +547,21 @@ class StackView:
     def owner(self) -> str:
         """The stack whose roles and notification channels apply: a preview's original, or else this one."""
         return preview.of if (preview := self.preview) else self.name
+
+    @property
+    def copy_setting(self) -> CopySetting:
+        record = self._view.get(StackOrder, self.name)
+        return record.copy if record else CopySetting()
+
+    @property
+    def closure(self) -> Closure | None:
+        """Why the stack is closed, or None if it is open. The name "" stands for the services outside stacks."""
+        setting, cluster = self.copy_setting, self._view.cluster
+        if setting.original and not setting.is_open:
+            return Closure(original=setting.original)
+        if cluster and is_rehearsal(cluster) and setting.opened_in != cluster.series:
+            return Closure(original=self.name, is_restored=True)
+        return None
 
 
 _UNRECORDED = Cluster(id="")

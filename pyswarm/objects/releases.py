@@ -50,8 +50,20 @@ class RemovedService(Message):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class CopySetting(Message):
+    """Whose data a stack holds, and whether it may act on the world with it. See `manager.stacks.closing`."""
+
+    original: str = ""
+    """The stack whose data it has been given; "" if it has only its own."""
+    is_open: bool = False
+    opened_in: str = ""
+    """The `Cluster.series` in which it was opened. A restored cluster has a new one, so it opens its stacks anew."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class StackOrder(Message):
-    """The order of a stack's changes, and their notes. Its id is the stack's name, and it outlives the stack."""
+    """The order of a stack's changes, their notes, and whether it is a copy. Its id is the stack's name, and it
+    outlives the stack."""
 
     id: str
     meta: Meta = field(default_factory=Meta)
@@ -79,6 +91,7 @@ class StackOrder(Message):
     """After `stack rm --volumes`: the `last_images`, which the nodes need not keep for the stack's next build."""
     last_images: tuple[str, ...] = ()
     """The images that the stack had when it was last removed."""
+    copy: CopySetting = field(default_factory=CopySetting)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

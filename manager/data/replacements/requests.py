@@ -27,6 +27,7 @@ from manager.data.volumes.groups import staged_group
 from manager.mounts import replica_volumes
 from manager.mounts.bound_directories import require_stoppable
 from manager.services.desired import update_service
+from manager.stacks.closing import close_as_copy
 from pyswarm.api import LEASE, ReplacementRequest
 from pyswarm.api.replacements import scratch_name
 from pyswarm.docker.labels import BACKUP_LABEL, KEPT_PATH, KEPT_SOURCE
@@ -232,6 +233,7 @@ def _commit(
     ]
     begin_replaced_point(tx.view, tx.put, replaced, plain(request.cause)[:_MAX_CAUSE], tx.now)
     if replacement.source_stack:
+        close_as_copy(tx, replacement.stack, replacement.source_stack)
         pause_jobs(tx, replacement.stack)
         hold_for_migration(tx, replacement.stack)
         replacement = replace(replacement, paused=(*replacement.paused, *repeat_steps(tx, replacement.stack)))
