@@ -742,6 +742,11 @@ class Client:
         """Set and remove variables for the stack's next deploys. Raises NotFound if one in `unset` is not stored."""
         await self._send_write(methods.CHANGE_VARIABLES, _build_variable_change(stack, values, unset))
 
+    async def pass_variables(self, stack: str, original: str, names: Sequence[str]) -> None:
+        """Store another stack's values of these variables for the stack's next deploys. Raises NotFound."""
+        request = api.PassVariablesRequest(stack=stack, original=original, names=tuple(names))
+        await self._stub.unary(methods.PASS_VARIABLES, request)
+
     async def replaced_variables(self, stack: str, *, reveal: bool = False) -> Sequence[api.ReplacedVariable]:
         """Return the values that stored variables have lost in the last 14 days. They are empty unless `reveal`."""
         request = api.VariablesRequest(stack=stack, reveal=reveal)

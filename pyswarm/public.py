@@ -70,6 +70,7 @@ CLIENT_METHODS: Mapping[str, str] = {
     "remove_stack": "Remove a stack",
     "variables": "Get a stack's stored variables",
     "change_variables": "Set or remove them",
+    "pass_variables": "Store another stack's values of some",
     "generate_variables": "Store random values for those that have none",
     "stats": "Get the resource usage of containers",
     "events": "Stream changes to objects",

@@ -19,6 +19,7 @@ from pyswarm.api import VariableRecipe
 from pyswarm.docker import human
 from pyswarm.errors import Invalid
 from pyswarm.identity.stack_names import owner_of
+from pyswarm.objects import GitSource
 from pyswarm.plumbing import user_text
 from pyswarm.rules.secrets.values import HIDDEN
 from pyswarm.rules.stacks.generated_values import ALPHABETS, DEFAULT_LENGTH, MAX_LENGTH, MIN_LENGTH
@@ -82,6 +83,13 @@ async def list_variables(
     metavar="NAME",
     help="Read this variable's value from stdin. Only a single-line value loses its final newline.",
 )
+@click.option(
+    "--from",
+    "original",
+    metavar="STACK",
+    shell_complete=complete_stacks(),
+    help="Take each NAME's value from this stack, without showing it.",
+)
 @deploy_option
 @previews_option
 @risk_options
@@ -90,10 +98,17 @@ def set_variables(
     assignments: Sequence[str],
     files: Sequence[str],
     stdin_name: str | None,
+    original: str | None,
     deploy: bool,
     previews: bool,
 ) -> None:
     """Store variables for a stack's next deploys. A NAME alone takes its value from your shell."""
+    stack = stored_name(stack, previews)
+    if original is not None:
+        if not assignments or files or stdin_name or any("=" in name for name in assignments):
+            raise click.UsageError("--from takes only names: write `STACK --from ORIGINAL NAME...`")
+        current_app().run(lambda client: _pass_on(client, stack, original, assignments, deploy=deploy))
+        return
     if stdin_name is not None and "-" in files:
         raise click.UsageError("--stdin and --env-file - cannot both read standard input")
     values = _read_files(files) | dict(map(_parse_assignment, assignments))
@@ -101,7 +116,7 @@ def set_variables(
         values[stdin_name] = _read_value(stdin_name)
     if not values:
         raise click.UsageError("no variables were given: pass NAME=VALUE, --env-file FILE or --stdin NAME")
-    current_app().run(lambda client: _change(client, stored_name(stack, previews), values, (), deploy=deploy))
+    current_app().run(lambda client: _change(client, stack, values, (), deploy=deploy))
 
 
 @env.command()
@@ -161,17 +176,29 @@ async def unset(
     await _change(client, stack, {}, names, deploy=deploy)
 
 
-async def _change(
-    client: Client, stack: str, values: Mapping[str, str], removed: Sequence[str], *, deploy: bool
-) -> None:
+async def _find_repository(client: Client, stack: str, *, deploy: bool) -> GitSource | None:
+    """Return the stack's git connection. Raises Invalid if `--deploy` could not deploy the change."""
     from_git = await client.git_source(stack)
-    owner = owner_of(stack)
-    if deploy and owner != stack:
+    if deploy and owner_of(stack) != stack:
         raise Invalid(
             "--deploy cannot be combined with --previews: deploy each preview that needs the change"
         )
     if deploy and not from_git:
         raise Invalid(f"stack {stack} has no repository: omit --deploy, and then run `pyswarm stack deploy`")
+    return from_git
+
+
+async def _pass_on(client: Client, stack: str, original: str, names: Sequence[str], *, deploy: bool) -> None:
+    from_git = await _find_repository(client, stack, deploy=deploy)
+    await client.pass_variables(stack, original, names)
+    click.echo("\n".join(names))
+    await _finish_change(client, stack, from_git, deploy=deploy)
+
+
+async def _change(
+    client: Client, stack: str, values: Mapping[str, str], removed: Sequence[str], *, deploy: bool
+) -> None:
+    from_git = await _find_repository(client, stack, deploy=deploy)
     await client.change_variables(stack, values, unset=removed)
     generated = {} if all(values.values()) else await client.generated_variables(stack)
     for name in (*values, *removed):
@@ -179,6 +206,11 @@ async def _change(
             _note_kept(stack, name)
         else:
             click.echo(name)
+    await _finish_change(client, stack, from_git, deploy=deploy)
+
+
+async def _finish_change(client: Client, stack: str, from_git: GitSource | None, *, deploy: bool) -> None:
+    owner = owner_of(stack)
     subject = f"stack {stack}" if owner == stack else f"the previews of {owner}"
     warn(f"Changed the variables of {subject} on {current_app().cluster_description}")
     if owner != stack:

@@ -92,6 +92,8 @@ def check_request(view: View, request: object, visible: Callable[[Object], bool]
             _check_length("volumes", request.volumes, MAX_NAMES)
         case api.GenerateVariablesRequest():
             _check_length("variables", request.recipes, MAX_VARIABLES)
+        case api.PassVariablesRequest():
+            _check_length("variables", request.names, MAX_NAMES)
         case api.ChangeVariablesRequest():
             _check_length("variables", (*request.values, *request.unset), MAX_NAMES)
         case _:

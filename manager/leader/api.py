@@ -142,6 +142,7 @@ def control_handlers(parts: LeaderParts) -> Handlers:
         bind(methods.GIT_WEBHOOK, git.webhook),
         bind(methods.VARIABLES, variables.variables),
         bind(methods.GENERATE_VARIABLES, variables.generate),
+        bind(methods.PASS_VARIABLES, variables.pass_on),
         bind(methods.CHANGE_VARIABLES, variables.change),
         bind(methods.CHECK_VARIABLES, variables.check_change),
         bind(methods.CHECK_RISKS, risks.check),

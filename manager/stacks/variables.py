@@ -20,14 +20,17 @@ from manager.core.sealed import inputs_of, read_inputs
 from manager.core.state import View
 from manager.data.risks.operation_risks import ArrivingData
 from manager.data.risks.password_risks import compare_with_release
+from manager.secrets.release_values import read_passable
 from manager.stacks.replaced_variables import list_replaced, list_replaced_after
 from pyswarm.api import (
     ChangeVariablesRequest,
     CheckRestoreRequest,
     DataWarnings,
     DeployRequest,
+    Empty,
     GenerateVariablesRequest,
     GitInputs,
+    PassVariablesRequest,
     RisksResponse,
     VariablesRequest,
     VariableValues,
@@ -117,6 +120,30 @@ class VariableService:
         if generated := await self.controller.submit(write):
             self.check_repository(stack)
         return VariableValues(generated=generated)
+
+    async def pass_on(self, request: PassVariablesRequest, peer: Peer) -> Empty:
+        stack, original = request.stack, request.original
+
+        def write(tx: Transaction) -> None:
+            # Whoever stores a value can reveal it afterwards, so this takes the role that reveals it in the original.
+            access = access_of(tx.view, peer, tx.now)
+            _require(access, "operator", "read", original)
+            known = read_passable(tx.view, self.factory, original, with_secrets=access.everything)
+            if unknown := sorted(set(request.names) - known.keys()):
+                hint = "" if access.everything else ". Only an administrator can pass on a secret's value"
+                raise NotFound(
+                    f"no single value of {', '.join(unknown)} is known in stack {original}: give one as NAME=VALUE, "
+                    f"without --from{hint}"
+                )
+            values = {name: known[name] for name in request.names}
+            generated = tuple(
+                name for name in inputs_of(tx.view, self.factory, original).generated if name in values
+            )
+            self.stage(tx, ChangeVariablesRequest(stack=stack, values=values), peer, generated)
+
+        await self.controller.submit(write)
+        self.check_repository(stack)
+        return Empty()
 
     def stage(
         self, tx: Transaction, request: ChangeVariablesRequest, peer: Peer, generated: tuple[str, ...] = ()

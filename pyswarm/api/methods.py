@@ -132,6 +132,7 @@ from pyswarm.api.variables import (
     CheckRestoreRequest,
     DataWarnings,
     GenerateVariablesRequest,
+    PassVariablesRequest,
     StackKeyRequest,
     StackKeyResponse,
     VariablesRequest,
@@ -358,6 +359,7 @@ GENERATE_VARIABLES = _once(
 CHANGE_VARIABLES = _once(
     "ChangeVariables", ChangeVariablesRequest, RisksResponse, "operator", leaves=work.nothing
 )
+PASS_VARIABLES = _once("PassVariables", PassVariablesRequest, Empty, "operator", leaves=work.nothing)
 CHECK_VARIABLES = _repeatable("CheckVariables", ChangeVariablesRequest, DataWarnings, "operator")
 CHECK_RESTORE = _repeatable("CheckRestore", CheckRestoreRequest, DataWarnings, "operator")
 REBOOT_NODES = _once("RebootNodes", RebootNodesRequest, RisksResponse, "admin", leaves=work.reboot)

@@ -116,7 +116,7 @@ FLAGS_LEFT_OUT = {
     },
     "it is another way to supply the same files or values": {
         "stack deploy": "env-file profile project-directory strict ref path git-secret watch",
-        "stack env set": "env-file stdin",
+        "stack env set": "env-file stdin from",
         "backup": "secret-file",
     },
     "it skips a question that is asked only on a terminal": {"*": "yes"},

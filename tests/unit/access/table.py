@@ -126,6 +126,8 @@ RPCS = (
         api.GenerateVariablesRequest(stack="shop",
                                      recipes=(api.VariableRecipe(name="B", length=8, alphabet="hex"),))),
     Rpc("- + - + + - -", "Control.ChangeVariables", api.ChangeVariablesRequest(stack="shop", values={"A": "1"})),
+    Rpc("- + - + + - -", "Control.PassVariables",
+        api.PassVariablesRequest(stack="shop", original="shop", names=("shop_key",))),
     Rpc("- + - + + - -", "Control.CheckVariables", api.ChangeVariablesRequest(stack="shop", values={"A": "1"})),
     Rpc("- - - - + - -", "Control.RebootNodes", api.RebootNodesRequest(node_ids=("$node",))),
     Rpc("- + ? + + - -", "Control.RefillVolumes",

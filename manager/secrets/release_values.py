@@ -1,0 +1,49 @@
+"""Reads the values that a stack's variables have, wherever they came from. Does no I/O."""
+
+from manager.core.factory import ObjectFactory
+from manager.core.sealed import inputs_of, unpack
+from manager.core.state import View
+from pyswarm import sops
+from pyswarm.api import RevisionContent, StackSources
+from pyswarm.objects import Secret
+from pyswarm.rules.stacks.revisions import files_revision
+lazy from compose.recorded_values import values_in
+
+
+def read_running_files(view: View, factory: ObjectFactory, stack: str) -> RevisionContent:
+    """Return the revision whose files the stack runs. It is empty if there is none."""
+    revision = files_revision(view.revisions(stack))
+    return unpack(factory, revision.content) if revision else RevisionContent()
+
+
+def read_variables(content: RevisionContent) -> dict[str, str]:
+    """Return a revision's variables from the shell, the store and `.env`, without those that only secrets hold."""
+    sources, environment = content.sources or StackSources(), _read_environment(content)
+    values = {name: value for name, value in values_in(sources).items() if value != sops.MARK}
+    # With `env_file: .env`, a stored value replaces the file's, and only the services have it.
+    overriding = environment.keys() & set(sources.stored_variables) - sources.variables.keys()
+    values |= {name: environment[name] for name in overriding}
+    return {name: value for name, value in values.items() if name not in sources.secret_variables}
+
+
+def read_secret_variables(view: View, factory: ObjectFactory, content: RevisionContent) -> dict[str, str]:
+    """Return the variables from which a revision made secrets."""
+    ids = content.sources.secret_variables if content.sources else {}
+    secrets = {name: secret for name, id in ids.items() if (secret := view.get(Secret, id))}
+    return {name: factory.content(secret).decode(errors="replace") for name, secret in secrets.items()}
+
+
+def read_passable(view: View, factory: ObjectFactory, stack: str, *, with_secrets: bool) -> dict[str, str]:
+    """Return the values that `stack env set --from` can take from a stack. A stored one wins, as at its next deploy."""
+    content = read_running_files(view, factory, stack)
+    secrets = read_secret_variables(view, factory, content) if with_secrets else {}
+    stored = inputs_of(view, factory, stack).variables
+    return {**_read_environment(content), **read_variables(content), **secrets, **stored}
+
+
+def _read_environment(content: RevisionContent) -> dict[str, str]:
+    """Return the services' variables, which include those of their env files. Ambiguous ones are left out."""
+    entries = {entry.partition("=")[::2] for spec in content.services for entry in spec.task.container.env}
+    values = dict(entries)
+    ambiguous = {name for name, value in entries if value != values[name]}
+    return {name: value for name, value in values.items() if name not in ambiguous}
