@@ -604,6 +604,9 @@ class Client:
     async def open_preview(self, request: api.PreviewRequest) -> Preview:
         return await self._stub.unary(methods.OPEN_PREVIEW, request)
 
+    async def copy_stack(self, request: api.CopyStackRequest) -> api.CopyPlan:
+        return await self._stub.unary(methods.COPY_STACK, request, timeout=300)
+
     async def allow_in_previews(self, request: api.AllowInPreviewsRequest) -> None:
         await self._stub.unary(methods.ALLOW_IN_PREVIEWS, request)
 

@@ -51,7 +51,7 @@ async def list_previews(client: Client, stack: str | None, format: str, quiet: b
             Created=human.ago(details.created_at, now),
             URL=next((address.url for address in each.addresses), ""),
             Branch=details.branch,
-            Expires=utc(details.expires_at),
+            Expires=utc(details.expires_at) if details.expires_at else "",
             Of=details.of,
             Private=details.private,
         )
@@ -95,10 +95,10 @@ async def remove_previews(client: Client, previews: Sequence[Preview], detach: b
         click.echo(f"Removing preview {each.name} of {each.of}, with its volumes")
     for each in () if detach else previews:
         await wait_until_gone(client, each.stack, warn, current_app().clock)
-        await _wait_for_data(client, each)
+        await wait_for_data(client, each)
 
 
-async def _wait_for_data(client: Client, removed: Preview) -> None:
+async def wait_for_data(client: Client, removed: Preview) -> None:
     """Wait until the nodes that are up have deleted the preview's data, and name the nodes that still may have some."""
     clock = current_app().clock
     end = clock.monotonic() + _DATA_WAIT

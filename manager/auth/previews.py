@@ -134,6 +134,8 @@ def _find_production_builds(
     def is_own(name: str) -> bool:
         return familiar(name).startswith(rules.image_prefix(preview.stack))
 
+    if preview.is_copy:  # it is there to run them, and no branch deploys to it
+        return []
     return select_builds(images, identify_builds(view, preview.of), aliases, is_own)
 
 

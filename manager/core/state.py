@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from typing import Any, Protocol, cast, overload
 
 from pyswarm.identity.stack_kinds import StackKind, classify_stack
-from pyswarm.identity.stack_names import previewed_name, stack_of
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import (
     KINDS,
     Closure,
@@ -223,6 +223,7 @@ class Tables:
             kind: self._index(kind, lambda member: filter(None, [stack_of(member)])) for kind in _MEMBER_KINDS
         }
         self.revisions_by_stack = self._index(StackRevision, lambda revision: (revision.stack,))
+        self.previews_by_stack = self._index(StackPreviews, lambda record: [p.stack for p in record.previews])
         self.revisions_by_file = self._index(StackRevision, lambda revision: revision.files)
 
     def table[ObjectT: Object](self, kind: type[ObjectT]) -> Mapping[str, ObjectT]:
@@ -536,8 +537,8 @@ class StackView:
     @property
     def preview(self) -> Preview | None:
         """The preview that this stack is, even during its removal."""
-        siblings = self._view.stack(previewed_name(self.name)).previews
-        return next((preview for preview in siblings if preview.stack == self.name), None)
+        records = self._tables.previews_by_stack.get(self.name)
+        return next((p for record in records for p in record.previews if p.stack == self.name), None)
 
     @property
     def kind(self) -> StackKind:

@@ -20,6 +20,7 @@ from manager.nodes.disk_survey import DiskSurvey
 from manager.nodes.handlers import DrainService, RebootService
 from manager.notifications.handlers import ChannelService
 from manager.raft.role_manager import RoleManager
+from manager.releases.copies.handlers import CopyService
 from manager.releases.git.handlers import GitService
 from manager.releases.handlers.deploys import DeployService
 from manager.releases.handlers.pinning import ImagePinning
@@ -97,6 +98,7 @@ def control_handlers(parts: LeaderParts) -> Handlers:
         parts.info.node_id,
     )
     refreshes = RefreshService(controller, clock, permissions, factory, dispatcher.broker, catalog)
+    copies = CopyService(controller, clock, permissions, factory, pinning, catalog)
     previews = PreviewService(controller, permissions)
     channels = ChannelService(controller, factory)
     usage = UsageService(controller, permissions, dispatcher.stats, dispatcher.usage_history)
@@ -150,6 +152,7 @@ def control_handlers(parts: LeaderParts) -> Handlers:
         bind(methods.STACK_KEY, StackKeyService(controller, factory, clock).stack_key),
         bind(methods.PREVIEWS, previews.previews),
         bind(methods.OPEN_PREVIEW, previews.open),
+        bind(methods.COPY_STACK, copies.copy),
         bind(methods.ALLOW_IN_PREVIEWS, previews.allow),
         bind(methods.SET_UP_BACKUPS, backups.set_up),
         bind(methods.BACK_UP_IMAGES, backups.back_up_images),

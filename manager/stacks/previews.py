@@ -8,18 +8,20 @@ from dataclasses import replace
 from manager.core.planner import Transaction
 from manager.core.state import View
 from manager.stacks import changes
+from manager.stacks.closing import close_as_copy
 from pyswarm.api import DeployResponse
 from pyswarm.errors import Conflict, Invalid, NotFound
-from pyswarm.identity.stack_names import preview_stack_name, stack_of
+from pyswarm.identity.stack_names import member_name, preview_stack_name, stack_of
 from pyswarm.objects import (
     IdleBranch,
+    Object,
     Preview,
     PreviewSettings,
     StackOrder,
     StackPreviews,
     unique_name,
 )
-from pyswarm.rules.stacks.preview_settings import settings_problems
+from pyswarm.rules.stacks.preview_settings import MAX_LIFETIME, settings_problems
 from pyswarm.rules.stacks.previews import LABEL_LENGTH, NAME_LENGTH, slug
 
 MAX_NAME = 255
@@ -91,11 +93,7 @@ def open_preview(tx: Transaction, stack: str, name: str, fallback: PreviewSettin
 
 def _new(tx: Transaction, record: StackPreviews, name: str, settings: PreviewSettings) -> Preview:
     stack = record.id
-    if len(record.active) >= settings.limit:
-        raise Conflict(
-            f"stack {stack} has reached its limit of {settings.limit} previews: remove one with `pyswarm preview rm`, "
-            "or raise x-pyswarm.previews.limit"
-        )
+    _check_limit(record, settings)
     short, taken = slug(name, NAME_LENGTH), _taken_names(tx.view, preview_stack_name(stack, ""))
     return Preview(
         stack=next(own for own in _numbered(preview_stack_name(stack, short)) if own not in taken),
@@ -104,6 +102,54 @@ def _new(tx: Transaction, record: StackPreviews, name: str, settings: PreviewSet
         label=_choose_label(tx.view, short, stack),
         created_at=tx.now,
     )
+
+
+def open_copy(tx: Transaction, stack: str, name: str, lifetime: float, seed: bytes) -> Preview:
+    """Record the temporary copy `name` of a stack, and close it."""
+    record = record_of(tx.view, stack)
+    if preview := tx.view.stack(stack).preview:
+        raise Invalid(f"stack {stack} is itself a copy of {preview.of}: copy that stack instead")
+    if not 1 <= lifetime <= MAX_LIFETIME:
+        raise Invalid("a copy's lifetime must be from 1s to 3650d")
+    # Variables that were stored for this name beforehand are the caller's own only if her role covers the name.
+    variables = tx.view.stack(name).variables
+    is_prepared = variables and not variables.left and tx.operates(name)
+    if _is_taken(tx.view, name, variables if is_prepared else None):
+        raise Conflict(
+            f"the name {name} is in use, or a removed stack has left something under it: choose another"
+        )
+    settings = record.settings or PreviewSettings()
+    _check_limit(record, settings)
+    copy = Preview(
+        stack=name,
+        of=stack,
+        name=name,
+        label=_choose_label(tx.view, slug(name, NAME_LENGTH), stack),
+        settings=settings,
+        created_at=tx.now,
+        deployed_at=tx.now,
+        is_copy=True,
+        lifetime=lifetime,
+        seed=seed,
+    )
+    put(tx, copy)
+    if order := tx.view.get(StackOrder, name):  # an earlier stack of this name may have been opened
+        tx.delete(order)
+    close_as_copy(tx, name, stack)
+    return copy
+
+
+def _check_limit(record: StackPreviews, settings: PreviewSettings) -> None:
+    if len(record.active) >= settings.limit:
+        raise Conflict(
+            f"stack {record.id} has reached its limit of {settings.limit} previews: remove one with "
+            "`pyswarm preview rm`, or raise x-pyswarm.previews.limit"
+        )
+
+
+def _is_taken(view: View, name: str, ignored: Object | None) -> bool:
+    prefix = member_name(name, "")
+    return bool({name, prefix} & {taken[: len(prefix)] for taken in _taken_names(view, prefix, ignored)})
 
 
 def _choose_label(view: View, name: str, stack: str) -> str:
@@ -120,9 +166,9 @@ def _numbered(name: str) -> Iterator[str]:
     return itertools.chain([name], (f"{name}-{number}" for number in itertools.count(2)))
 
 
-def _taken_names(view: View, prefix: str) -> set[str]:
+def _taken_names(view: View, prefix: str, ignored: Object | None = None) -> set[str]:
     """Return the stack names of which the cluster has any trace, so that a preview never adopts what is not its own."""
-    objects = [obj for obj in view.objects() if not isinstance(obj, StackOrder)]
+    objects = [obj for obj in view.objects() if not isinstance(obj, StackOrder) and obj is not ignored]
     users = view.cluster.users if view.cluster else ()
     names = (
         *map(unique_name, objects),

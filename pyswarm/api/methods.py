@@ -38,6 +38,7 @@ from pyswarm.api.control import (
     UnlockKeyResponse,
     UpdateRequest,
 )
+from pyswarm.api.copies import CopyPlan, CopyStackRequest
 from pyswarm.api.dispatcher import (
     AnswerInput,
     AnswerMessage,
@@ -369,6 +370,7 @@ REPLACE_DATA = _once(
 CHECK_RISKS = _repeatable("CheckRisks", CheckRisksRequest, RisksResponse, "operator")
 PREVIEWS = _repeatable("Previews", Empty, PreviewsResponse, "viewer")
 OPEN_PREVIEW = _once("OpenPreview", PreviewRequest, Preview, "operator", leaves=work.nothing)
+COPY_STACK = _once("CopyStack", CopyStackRequest, CopyPlan, "operator", leaves=work.copy)
 ALLOW_IN_PREVIEWS = _once("AllowInPreviews", AllowInPreviewsRequest, Empty, "admin", leaves=work.nothing)
 STACK_KEY = _once("StackKey", StackKeyRequest, StackKeyResponse, "operator", leaves=work.nothing)
 SET_UP_BACKUPS = _once("SetUpBackups", SetUpBackupsRequest, SetUpBackupsResponse, "admin", leaves=work.backup)

@@ -201,8 +201,10 @@ class PreviewSummary:
     """Empty unless the managers deploy it from a branch."""
     created_at: float
     deployed_at: float
-    expires_at: float
+    expires_at: float | None
+    """None for a copy that is kept."""
     private: bool
+    is_copy: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -283,7 +285,8 @@ def _as_preview(summary: StackSummary, preview: Preview, cluster: Snapshot) -> S
         branch=preview.name if preview.from_branch else "",
         created_at=preview.created_at,
         deployed_at=preview.deployed_at,
-        expires_at=preview.expires_at,
+        expires_at=None if preview.is_copy and not preview.lifetime else preview.expires_at,
+        is_copy=preview.is_copy,
         private=preview.settings.is_private,
     )
     addresses = sorted(summary.addresses, key=lambda each: each.url.split("/")[2:3] != [preview.host])

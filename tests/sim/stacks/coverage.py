@@ -100,6 +100,7 @@ COMMANDS_LEFT_OUT = {
         "service create, stack import"
     ),
     "a simulated disk always returns; tests/e2e/test_missing_disk.py gives one up": "service start-empty",
+    "it changes no existing stack; the previews' histories cover its record and its removal": "stack copy, stack keep",
     "it needs real restic": "volume verify",
     "a webhook only hastens the next poll": "stack git webhook",
     "a history keeps the source, the generated value and the cluster settings that it began with": (

@@ -1,0 +1,178 @@
+"""Works out the deploys of a temporary copy from a release of its original. Does no I/O."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from manager.auth.previews import permission
+from manager.auth.rbac import Access
+from manager.core.factory import ObjectFactory
+from manager.core.planner import Transaction
+from manager.core.sealed import inputs_of, unpack
+from manager.core.state import View
+from manager.data.restore_points.definitions import list_files
+from manager.releases import contents
+from manager.releases.copies.specs import Conversion, keep_services, select_services
+from manager.releases.restores.definition import find_definition
+from manager.secrets.copied_values import ValueFilter
+from manager.stacks import changes, previews
+from pyswarm.api import (
+    CopyPlan,
+    CopyStackRequest,
+    DeployRequest,
+    Release,
+    RestoredCode,
+    RevisionContent,
+)
+from pyswarm.errors import Invalid
+from pyswarm.identity.stack_names import shared_name
+from pyswarm.objects import Config, Preview, Secret
+from pyswarm.rules.data.contents import contents_of_service
+from pyswarm.rules.databases.dumps.tools import dumpable
+from pyswarm.rules.stacks.revisions import files_revision
+from pyswarm.rules.tasks.states import is_job
+from pyswarm.specs import (
+    JOB_KINDS,
+    ConfigSpec,
+    FileReference,
+    SecretSpec,
+    ServiceSpec,
+    base_name,
+    with_container,
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Original:
+    """The release that a copy runs."""
+
+    content: RevisionContent
+    files: Mapping[str, Secret | Config]
+    """By id. An external one may be gone."""
+    is_committed: bool
+    """Whether it comes from a repository, so that its configs are part of its code."""
+
+
+def read_code(view: View, factory: ObjectFactory, code: RestoredCode) -> Original:
+    definition = find_definition(view, code)
+    content = unpack(factory, definition.revision.content)
+    earlier = [revision for revision in view.revisions(code.stack) if revision.number <= code.revision]
+    origin = files_revision(earlier) or definition.revision
+    content = replace(content, sources=content.sources or unpack(factory, origin.content).sources)
+    files = {file.id: file for file in list_files(view, definition)} | _find_files(view, content)
+    return Original(content, files, origin.trigger == "git")
+
+
+def read_release(tx: Transaction, factory: ObjectFactory, release: DeployRequest, access: Access) -> Original:
+    """Return what a deploy would make of its stack. Raises an error if the caller could not deploy it."""
+    mark = len(tx.changes)
+    access.authorize_stack(tx.view, release)
+    changes.deploy(tx, factory, release)
+    access.authorize(tx.view, tx.changes[mark:])
+    content = replace(contents.snapshot(tx.view, release.stack), sources=release.release.sources)
+    files = _find_files(tx.view, content)
+    tx.undo(mark)
+    return Original(content, files, release.release.trigger == "git")
+
+
+def _find_files(view: View, content: RevisionContent) -> dict[str, Secret | Config]:
+    files = (view.get(type(file), file.id) for file in (*content.secrets, *content.configs))
+    return {file.id: file for file in files if file}
+
+
+def plan_deploy(
+    view: View, factory: ObjectFactory, copy: Preview, original: Original, request: CopyStackRequest
+) -> tuple[DeployRequest, CopyPlan]:
+    """Return the copy's deploy for the request's action."""
+    assert request.code is not None, "the handler has chosen it"
+    conversion = Conversion(copy, original.content)
+    specs = conversion.choose_services(request.only, ())
+    if not specs:
+        raise Invalid("\n".join((f"a copy of stack {copy.of} would have no service", *conversion.left_out)))
+    values = _Values(view, factory, conversion, original)
+    services = [values.convert_service(conversion.convert_service(spec)) for spec in specs]
+    servers = (
+        s for s in contents.services_of(view, copy.of) if dumpable(contents_of_service(s)) and not is_job(s)
+    )
+    names = [spec.name for spec in services]
+    databases = [name for server in servers if (name := conversion.rename(server.spec.name)) in names]
+    deploy = DeployRequest(
+        stack=copy.stack,
+        services=tuple(services if request.action == "start" else _hold_apps(services, databases)),
+        networks=tuple(conversion.networks.values()),
+        volumes=tuple(conversion.volumes.values()),
+        secrets=tuple(values.secrets.values()),
+        configs=tuple(values.configs.values()),
+        release=Release(message=f"Copy of {copy.of}"),
+    )
+    return deploy, CopyPlan(
+        code=request.code,
+        services=tuple(names),
+        databases=tuple(databases),
+        left_out=tuple(conversion.left_out),
+        withheld_variables=tuple(sorted(values.filter.withheld)),
+        withheld_files=tuple(sorted(values.withheld_files)),
+        has_data=bool(deploy.volumes or databases),
+    )
+
+
+def _hold_apps(services: Sequence[ServiceSpec], databases: Sequence[str]) -> list[ServiceSpec]:
+    """Return the services as they wait for their data. A job cannot be stopped, so it is created later."""
+    running = select_services(services, databases)
+    present = running | {spec.name for spec in services if spec.mode.kind not in JOB_KINDS}
+    return [
+        replace(spec, stopped=spec.name not in running, pre_deploy=(), domains=())
+        for spec in keep_services(services, present)
+    ]
+
+
+class _Values:
+    """Gives services the copy's values, and collects the secrets and configs that they need."""
+
+    def __init__(
+        self, view: View, factory: ObjectFactory, conversion: Conversion, original: Original
+    ) -> None:
+        self._conversion, self._original = conversion, original
+        copy, files = conversion.copy, original.files.values()
+        allowed = previews.record_of(view, copy.of).allowed
+        self._allowed = {file.id for file in files if permission(file) in allowed}
+        self._texts = {file.id: factory.content(file).decode(errors="surrogateescape") for file in files}
+        secrets = [
+            self._texts[f.id].strip() for f in files if isinstance(f, Secret) and f.id not in self._allowed
+        ]
+        shared, own = (
+            inputs_of(view, factory, name).variables for name in (shared_name(copy.of), copy.stack)
+        )
+        self.filter = ValueFilter(original.content, secrets, {**shared, **own}, factory.unseal(copy.seed))
+        self.secrets: dict[str, SecretSpec] = {}
+        self.configs: dict[str, ConfigSpec] = {}
+        self.withheld_files: set[str] = set()
+
+    def convert_service(self, spec: ServiceSpec) -> ServiceSpec:
+        container = spec.task.container
+        secrets, configs = (
+            tuple(self._convert_file(file) for file in files if file.source_id in self._texts)
+            for files in (container.secrets, container.configs)
+        )
+        return with_container(self.filter.convert_spec(spec), secrets=secrets, configs=configs)
+
+    def _convert_file(self, reference: FileReference) -> FileReference:
+        file, text = self._original.files[reference.source_id], self._texts[reference.source_id]
+        if file.id in self._allowed:
+            converted = text
+        elif isinstance(file, Secret) or self._original.is_committed:
+            converted = self.filter.replace_known(text)
+        else:
+            converted = self.filter.convert_file(text)
+        if converted is None or (isinstance(file, Secret) and converted != text):
+            self.withheld_files.add(permission(file))
+        name, labels = self._conversion.rename(base_name(file.spec)), self._conversion.relabel({})
+        data = (converted or "\n").encode(errors="surrogateescape")
+        if isinstance(file, Secret):
+            self.secrets[name] = SecretSpec(
+                name=name, labels=labels, data=data, templating=file.spec.templating
+            )
+        else:
+            self.configs[name] = ConfigSpec(
+                name=name, labels=labels, data=data, templating=file.spec.templating
+            )
+        return replace(reference, source_id="", source_name=name)

@@ -1,0 +1,67 @@
+"""Starts a temporary copy of a stack beside it: `plan_copy` says how, and `copy_stack` does that."""
+
+from dataclasses import replace
+
+from pyswarm.api import ALL_RISKS, CopyPlan, CopyStackRequest, PlanRefreshRequest
+from pyswarm.errors import PyswarmError, reworded
+from pyswarm.operations.backups.refresh import plan_refresh, refresh_stack
+from pyswarm.operations.databases.tools import find_database
+from pyswarm.operations.events import ignore
+from pyswarm.operations.volumes.events import Notice, OnEvent, Step, StepBegun
+from pyswarm.remote import releases
+from pyswarm.remote.wait import NotConverged
+from pyswarm.transport.consent import Consent
+lazy from pyswarm.client import Client
+
+
+async def plan_copy(client: Client, request: CopyStackRequest) -> CopyPlan:
+    """Choose the code, and say what the copy lacks. Changes nothing. Raises an error if the leader would refuse it."""
+    return await client.copy_stack(replace(request, action="plan"))
+
+
+async def copy_stack(
+    client: Client, request: CopyStackRequest, plan: CopyPlan, on_event: OnEvent = ignore
+) -> None:
+    """Create the copy, fill it, and wait until its services are healthy. Raises NotConverged if they fail.
+
+    After a failure the copy stays until it expires, so that its logs can be read."""
+    request = replace(request, code=plan.code)
+    created = await client.copy_stack(replace(request, action="create"))
+    try:
+        await fill_copy(client, request, created, on_event)
+        on_event(StepBegun(Step.STARTING))
+        await _await_revision(client, await client.copy_stack(replace(request, action="start")))
+    except PyswarmError as error:
+        name = request.stack
+        advice = (
+            f"{request.original} is unchanged. See `pyswarm why {name}`, and then `pyswarm stack rm {name}`"
+        )
+        raise reworded(error, f"{error}\n{advice}") from None
+
+
+async def fill_copy(client: Client, request: CopyStackRequest, created: CopyPlan, on_event: OnEvent) -> None:
+    """Give a copy that has just been created its original's data. Only its database servers run afterwards."""
+    on_event(StepBegun(Step.INITIALIZING if created.databases else Step.PREPARING))
+    await _await_revision(client, created)
+    for name in created.databases:
+        await find_database(client, name)  # this waits until its node has reported its files
+    if created.has_data:
+        wanted = PlanRefreshRequest(stack=request.stack, source=request.original, at=request.at)
+        refresh = await plan_refresh(client, wanted, on_event)
+        for text in refresh.warnings:
+            on_event(Notice(text))
+        # The data that this replaces is empty, so its risks are nobody's concern.
+        consent = Consent(warn=ignore, accepted=(ALL_RISKS,))
+        await refresh_stack(client.with_consent(consent), refresh, on_event)
+
+
+async def keep_copy(client: Client, stack: str) -> None:
+    """End a temporary copy's expiry."""
+    await client.copy_stack(CopyStackRequest(stack=stack, action="keep"))
+
+
+async def _await_revision(client: Client, deployed: CopyPlan) -> None:
+    assert deployed.revision is not None, "a copy has services"
+    revision = await releases.outcome(client, deployed.revision.stack, deployed.revision.number)
+    if revision.state != "succeeded":
+        raise NotConverged(releases.explained(revision))

@@ -1,0 +1,169 @@
+"""What the leader makes of a stack's temporary copy, and how that ends. tests/e2e fills one with real data."""
+
+from dataclasses import replace
+
+import pytest
+
+from pyswarm.api import CopyStackRequest
+from pyswarm.errors import Conflict, NotFound
+from pyswarm.identity.stack_names import stack_of
+from pyswarm.objects import Config, NodeState, Secret
+from pyswarm.rules.stacks.generated_values import list_texts
+from tests.unit.previews import cleaning, deploy_preview, running_with_domains, write_shop
+from tests.unit.restore_points import ask, run
+from tests.unit.service_data import DATA, POSTGRES_16, postgres, report_content
+from tests.unit.stack_releases import NODES, service, specs, write
+
+DOTENV = """DB_USER=shopper
+DB_PASSWORD=pw-of-production
+DATABASE_URL=postgres://shopper:pw-of-production@db:5432/shopper
+NODE_ENV=production
+PAYMENT_KEY=live-payment-key
+SIGNING_KEY=0123456789abcdef0123456789abcdef
+MAILER=mail.example.com
+"""
+
+
+@pytest.fixture
+def swarm(tmp_path):
+    with running_with_domains(tmp_path / "run") as swarm:
+        (down,) = (node for node in NODES if node.status.state == NodeState.DOWN)
+        swarm("node", "rm", "--force", down.id)  # a removal would wait for it
+        yield swarm
+
+
+def deploy(swarm):
+    run(swarm, "deploy -d --yes")
+    swarm.wait_for(lambda view: view.revisions("shop")[-1].state == "succeeded" or None)
+
+
+@pytest.fixture
+def shop(swarm, project):
+    (project / ".env").write_text(DOTENV)
+    (project / "token").write_text("token-of-production\n")
+    (project / "settings.ini").write_text("key = config-of-production\n")
+    web = service(
+        env_file=".env",
+        environment={
+            "SIGN": "${SIGNING_KEY:?}",
+            "MAIL": "${MAILER:-sink}",
+            "SESSION": "$SESSION",
+            "A": "as-written",
+        },
+        command="serve --key=${PAYMENT_KEY} --mode=app-${NODE_ENV}",
+        ports=["8000:80"],
+        volumes=["uploads:/uploads", "/srv/files:/files", "/etc/localtime:/etc/localtime:ro"],
+        secrets=["token"],
+        configs=["settings"],
+        depends_on=["db"],
+    )
+    db = postgres(16) | {"environment": {"POSTGRES_USER": "$DB_USER", "POSTGRES_PASSWORD": "$DB_PASSWORD"}}
+    top = {
+        "volumes": {"data": {"name": "shopdata"}, "uploads": {}},
+        "secrets": {"token": {"file": "token"}},
+        "configs": {"settings": {"file": "settings.ini"}},
+        "x-pyswarm": {"generate": ["SESSION"]},
+    }
+    write(project, {"web": web, "db": db, "agent": service(privileged=True)}, name="shop", **top)
+    deploy(swarm)
+    report_content(swarm, "shop_db", DATA, POSTGRES_16)
+    return swarm
+
+
+def copy(swarm, action="create", **fields):
+    request = CopyStackRequest(stack="probe", original="shop", action=action)
+    return ask(swarm, lambda client: client.copy_stack(replace(request, **fields)))
+
+
+def read_env(swarm, name):
+    return dict(entry.split("=", 1) for entry in specs(swarm)[name].task.container.env)
+
+
+def test_a_copy_has_settings_and_passwords_of_its_own_but_no_value_of_the_original(shop):
+    plan = copy(shop)
+    web, db, session = (
+        read_env(shop, "probe_web"),
+        read_env(shop, "probe_db"),
+        read_env(shop, "shop_web")["SESSION"],
+    )
+    assert web["DATABASE_URL"] == f"postgres://shopper:{db['POSTGRES_PASSWORD']}@db:5432/shopper"
+    assert (web["NODE_ENV"], web["A"], db["POSTGRES_USER"]) == ("production", "as-written", "shopper")
+    assert (web["PAYMENT_KEY"], web["MAIL"]) == ("", "sink")
+    assert len(bytes.fromhex(web["SIGN"])) == 16 and len(web["SESSION"]) == len(session)
+    assert specs(shop)["probe_web"].task.container.args == ("serve", "--key=", "--mode=app-production")
+    files = shop.objects(
+        lambda view: [f for kind in (Secret, Config) for f in view.stack("probe").members(kind)]
+    )
+    own = [spec for spec in specs(shop).values() if stack_of(spec) == "probe"]
+    text = str([*list_texts(own), *map(shop.parts.factory.content, files)])
+    assert len(files) == 2
+    assert not [value for value in ("of-production", "live-payment", "0123456789", session) if value in text]
+    assert {"DB_PASSWORD", "MAILER", "PAYMENT_KEY", "SESSION", "SIGNING_KEY"} <= set(plan.withheld_variables)
+    assert plan.withheld_files == ("config shop_settings", "secret shop_token")
+
+
+def test_the_advised_commands_pass_values_on(shop):
+    assert "env set shop --previews --from shop NAME" in run(shop, "stack copy shop probe --dry-run")
+    run(shop, "stack env set shop --previews --from shop PAYMENT_KEY DB_PASSWORD")
+    run(shop, "stack env set probe SIGNING_KEY=own")
+    run(shop, "preview allow shop secret shop_token")
+    plan = copy(shop)
+    web = read_env(shop, "probe_web")
+    assert (web["PAYMENT_KEY"], web["SIGN"]) == ("live-payment-key", "own")
+    assert read_env(shop, "probe_db")["POSTGRES_PASSWORD"] == "pw-of-production"
+    assert "PAYMENT_KEY" not in plan.withheld_variables and plan.withheld_files == ("config shop_settings",)
+
+
+def test_only_the_database_runs_until_the_start_and_nothing_is_shared(shop):
+    plan = copy(shop)
+    web, db = specs(shop)["probe_web"], specs(shop)["probe_db"]
+    assert web.stopped and not db.stopped and not web.endpoint.ports
+    assert shop.objects(lambda view: view.stack("probe").closure).original == "shop"
+    mounts = (*web.task.container.mounts, *db.task.container.mounts)
+    assert [mount.type for mount in mounts if mount.source.startswith("probe_")] == ["volume"] * len(mounts)
+    assert "agent is left out" in plan.left_out[0] and "lacks /etc/localtime" in plan.left_out[1]
+    copy(shop, "start")
+    assert specs(shop)["probe_db"] == db and specs(shop)["probe_web"] == replace(web, stopped=False)
+
+
+def test_only_takes_what_a_service_needs(shop):
+    assert copy(shop, "plan", only=("db",)).services == ("probe_db",)
+    assert copy(shop, "plan", only=("web",)).services == ("probe_db", "probe_web")
+    with pytest.raises(NotFound, match="no service dbb"):
+        copy(shop, only=("dbb",))
+
+
+@pytest.mark.parametrize("before", ["volume create probe_data", "user create ann --role viewer=probe"])
+def test_a_copy_adopts_no_data_and_no_role(shop, before):
+    run(shop, before)
+    for name in ("probe", "shop"):
+        with pytest.raises(Conflict, match="in use"):
+            copy(shop, stack=name)
+
+
+def test_a_copy_is_listed_kept_and_removed_whole(shop):
+    copy(shop)
+    assert "in 2" in run(shop, "stack ls") and "probe copy" in run(shop, "status shop")
+    assert "temporary copy" in run(shop, "deploy -d -p probe", 1)
+    run(shop, "stack keep probe")
+    assert "never" in run(shop, "stack ls")
+    with cleaning(shop):
+        run(shop, "stack rm probe")
+    assert not shop.objects(lambda view: [obj for obj in view.objects() if stack_of(obj) == "probe"])
+    copy(shop)
+
+
+def test_a_copy_expires(shop):
+    with cleaning(shop):
+        copy(shop, lifetime=1.0)
+        shop.wait_for(lambda view: not view.stack("shop").previews or None)
+
+
+def test_a_copy_gets_preview_hosts_and_no_preview_of_its_name_takes_it(swarm, project):
+    write_shop(project)
+    deploy(swarm)
+    copy(swarm)
+    copy(swarm, "start")
+    assert [route.host for route in specs(swarm)["probe_web"].domains] == ["probe-shop.try.test"]
+    deploy_preview(swarm, "probe", "-d")
+    assert "shop--probe_web" in specs(swarm)
