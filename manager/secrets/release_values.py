@@ -43,7 +43,7 @@ def read_passable(view: View, factory: ObjectFactory, stack: str, *, with_secret
 
 def _read_environment(content: RevisionContent) -> dict[str, str]:
     """Return the services' variables, which include those of their env files. Ambiguous ones are left out."""
-    entries = {entry.partition("=")[::2] for spec in content.services for entry in spec.task.container.env}
-    values = dict(entries)
-    ambiguous = {name for name, value in entries if value != values[name]}
+    entries = [entry.partition("=") for spec in content.services for entry in spec.task.container.env]
+    values = {name: value for name, _, value in entries}
+    ambiguous = {name for name, _, value in entries if value != values[name]}
     return {name: value for name, value in values.items() if name not in ambiguous}

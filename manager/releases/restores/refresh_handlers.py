@@ -16,6 +16,7 @@ from manager.core.writes import dry_run, when_free
 from manager.data.backups.catalog import RestorePointCatalog
 from manager.data.replacements.refreshes import authorize_refresh
 from manager.data.replicas.group_transfer import send_group
+from manager.data.risks.password_risks import warn_about_keys
 from manager.data.transfers.stored_data import require_data
 from manager.data.transfers.transfer import Copy, ask_node
 from manager.releases.restores.handlers import find_scratch, follow_filling
@@ -66,12 +67,16 @@ class RefreshService:
             lambda view: authorize_refresh(view, self.permissions.access(view, peer), stack, source)
         )
         if not request.at:
-            return await self.controller.read(lambda view: plan_refresh(view, stack, source, None))
+            return await self.controller.read(lambda view: self._plan(view, request, None))
         listing = await self.catalog.restore_points(RestorePointsRequest(stack=source), peer)
         choose = partial(dry_run, partial(self._choose_past, request, listing, peer))
         past = await when_free(self.controller, self.clock, choose)
-        plan = await self.controller.read(lambda view: plan_refresh(view, stack, source, past))
-        return replace(plan, warnings=listing.warnings)
+        plan = await self.controller.read(lambda view: self._plan(view, request, past))
+        return replace(plan, warnings=(*listing.warnings, *plan.warnings))
+
+    def _plan(self, view: View, request: PlanRefreshRequest, past: RestorePlan | None) -> RefreshPlan:
+        plan = plan_refresh(view, request.stack, request.source, past)
+        return replace(plan, warnings=(*plan.warnings, *warn_about_keys(view, self.factory, plan)))
 
     def _choose_past(
         self, request: PlanRefreshRequest, listing: RestorePointsResponse, peer: Peer, tx: Transaction

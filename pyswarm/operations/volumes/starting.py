@@ -8,12 +8,13 @@ from pyswarm.errors import NotFound
 from pyswarm.identity.stack_names import stack_filter
 from pyswarm.objects import Service
 from pyswarm.operations.events import ignore
-from pyswarm.operations.volumes.events import OnEvent, Step, StepBegun
+from pyswarm.operations.volumes.events import Notice, OnEvent, Step, StepBegun
 from pyswarm.plumbing.clock import SystemClock
 from pyswarm.plumbing.concurrency import run_concurrently, until_first
 from pyswarm.remote.resuming import outlast_outages
 from pyswarm.remote.wait import NotConverged, Unseen, Wait, converged
 from pyswarm.rules.data.mounts import database_sources
+from pyswarm.rules.services.convergence.progress import Progress
 from pyswarm.rules.tasks.states import is_job
 lazy from pyswarm.client import Client
 
@@ -21,10 +22,25 @@ BEGIN_TIMEOUT = 150.0
 """Seconds for which a due command may not begin although the databases serve. A 0.10.0 leader never begins it."""
 
 
-async def wait_until_serving(client: Client, services: Iterable[Service]) -> None:
+class _CauseNotices(Unseen):
+    """Reports each cause that keeps a service from serving, such as a crash, when it first appears."""
+
+    def __init__(self, on_event: OnEvent) -> None:
+        self._on_event = on_event
+        self._reported: set[tuple[str, ...]] = set()
+
+    def show(self, found: Sequence[Progress], waiting: float) -> None:
+        for cause in (cause for progress in found for cause in progress.causes):
+            if cause.key not in self._reported:
+                self._reported.add(cause.key)
+                output = (f"  | {line}" for line in (cause.detail, *cause.log) if line)
+                self._on_event(Notice("\n".join(filter(None, (cause.headline, *output, cause.remedy)))))
+
+
+async def wait_until_serving(client: Client, services: Iterable[Service], on_event: OnEvent = ignore) -> None:
     """Wait for those of the services that are meant to keep running. Raises NotConverged."""
     if ids := [service.id for service in services if not (is_job(service) or service.pending_delete)]:
-        await converged(client, Wait(services=ids), SystemClock(), Unseen())
+        await converged(client, Wait(services=ids), SystemClock(), _CauseNotices(on_event))
 
 
 async def start_on_new_data(
@@ -33,10 +49,10 @@ async def start_on_new_data(
     """Wait for the stack's due commands and for the services. Raises NotConverged."""
     on_event(StepBegun(Step.STARTING))
     if stack and await _read_due(client, stack):
-        await wait_until_serving(client, filter(database_sources, services))
+        await wait_until_serving(client, filter(database_sources, services), on_event)
         await await_commands(client, stack, lambda name: on_event(StepBegun(Step.MIGRATING, subject=name)))
         on_event(StepBegun(Step.STARTING))
-    await wait_until_serving(client, services)
+    await wait_until_serving(client, services, on_event)
 
 
 async def await_commands(client: Client, stack: str, on_begun: Callable[[str], object]) -> None:

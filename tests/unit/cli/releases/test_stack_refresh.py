@@ -51,6 +51,27 @@ def test_the_plan_names_the_partners_and_what_has_none(swarm, project):
         assert text in output
 
 
+@pytest.mark.parametrize("mounts", [[], ["files:/files"]])
+def test_the_plan_names_the_key_that_the_data_needs(swarm, project, mounts):
+    (project / ".env").write_text("APP_KEY=key-of-shop\nSTRIPE_SECRET_KEY=live-key\n")
+    services = {"web": service(env_file=".env", volumes=mounts), "store": service(volumes=["data:/data"])}
+    write(project, services, volumes={"data": {}, "files": {}})
+    run(swarm, "stack env set staging APP_KEY=key-of-staging STRIPE_SECRET_KEY=test-key")
+    for stack in "shop", "staging":
+        run(swarm, f"deploy -p {stack}")
+    mark_stored(swarm)
+    refresh, advice = (
+        "stack restore staging --from shop --dry-run",
+        "stack env set staging --from shop APP_KEY",
+    )
+    output = run(swarm, refresh)
+    assert output.count(f"`pyswarm {advice}`") == 1
+    assert "STRIPE" not in output and "key-of" not in output
+    run(swarm, advice)
+    run(swarm, "deploy -p staging")
+    assert "APP_KEY" not in run(swarm, refresh)
+
+
 def test_swapped_arguments_ask_with_the_stack_whose_data_is_replaced(swarm, project, monkeypatch):
     for stack in "shop", "staging":
         deploy(swarm, project, stack, "uploads:/uploads")
