@@ -27,13 +27,14 @@ from deployer.builds.images import build_images, log_lines, with_built_images
 from deployer.builds.kept_listings import KeptListings
 from deployer.builds.node_choice import choose_build_node
 from deployer.builds.platforms import platform_warnings, with_build_platforms
+from deployer.copies import local_values
+from deployer.copies.originals import find_originals
 from deployer.events import Accepted, Event, Listener, Notice, if_interrupted, ignore
 from deployer.fetching import complete_stack, reading_ahead
 from deployer.file_modes import check_modes
 from deployer.loading import Stack
 from deployer.notes import NoteFilter, loader_notices
 from deployer.previews import conversion as previews
-from deployer.previews import local_values
 from deployer.rollout import Rollout, continues
 from pyswarm.api import DeployRequest, DeployResponse, LocalValue, PreviewRequest, Release
 from pyswarm.errors import Conflict, Disconnected, Invalid, PyswarmError, Unconfirmed
@@ -153,7 +154,8 @@ class Deployment:
     _unbuilt_images: tuple[str, ...] = field(default=(), init=False, repr=False)
     """The images whose builds are skipped."""
     _local_values: tuple[LocalValue, ...] = field(default=(), init=False, repr=False)
-    """What a preview would get from this machine."""
+    """What a copy would get from this machine."""
+    _originals: tuple[str, ...] = field(default=(), init=False, repr=False)
     _own_risks: tuple[Reason, ...] | None = field(default=None, init=False, repr=False)
     """The result of `_find_own_risks`."""
     risks: Sequence[Reason] = field(default=(), init=False)
@@ -226,11 +228,22 @@ class Deployment:
                 on_event(Notice(text))
         self.stack = replace(stack, specs=specs)
         if (
-            stack.preview and stack.sources and not options.release.git_attempt
-        ):  # a branch has only committed files
-            _, production = await variables.deployed_sources(client, stack.preview.of)
+            stack.project and stack.sources and not options.release.git_attempt
+        ):  # a commit has no local values
+            await self._trace_local_values()
+
+    async def _trace_local_values(self) -> None:
+        """Find what a preview, or a second stack of a project at its first deploy, would get from this machine."""
+        if preview := self.stack.preview:
+            originals = {preview.of: (await variables.deployed_sources(self.client, preview.of))[1]}
+        elif not self.running and self.stack.reader and self.stack.reader.is_local:
+            originals = await find_originals(self.client, self.stack)
+        else:
+            return
+        self._originals = tuple(originals)
+        if originals:
             self.stack, self._local_values = await asyncio.to_thread(
-                local_values.trace, self.stack, self.files, production
+                local_values.trace, self.stack, self.files, list(originals.values())
             )
 
     async def plan(self, *, skips_builds: bool = False, reveal: bool = False) -> requests.Planned:
@@ -467,6 +480,7 @@ class Deployment:
             notes=tuple(self.notes),
             risks=self._own_risks or (),
             local_values=self._local_values,
+            originals=self._originals,
         )
         if release.atomic and options.timeout:
             release = replace(release, timeout=options.timeout)

@@ -27,7 +27,7 @@ from manager.domains import openings
 from manager.domains import risks as domain_risks
 from manager.images import risks as image_risks
 from manager.nodes import drain_risks, reboot_risks, removal_risks
-from manager.secrets import left_variables, production_values
+from manager.secrets import left_variables, original_values
 from manager.users import risks as user_risks
 from pyswarm.api import DeployResponse
 from pyswarm.objects import Reason
@@ -69,7 +69,7 @@ ROWS: Sequence[Callable[[Staged], Iterable[Reason]]] = (
     login_risks.find_changed_passwords,
     password_risks.find_outdated_data,
     left_variables.find_inherited,
-    production_values.find_in_preview,
+    original_values.find_in_copy,
     protection_risks.find_ended_replicas,
     protection_risks.find_reduced_volume_backups,
     protection_risks.find_reduced_cluster_backups,

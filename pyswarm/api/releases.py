@@ -75,7 +75,7 @@ ValueRoute = Literal["shell", "dotenv", "option", "compose", "file", "build", "m
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LocalValue(Message):
-    """A value that a preview would get from the deploying machine, and that is not committed with its project."""
+    """A value that a copy would get from the deploying machine, and that is not committed with its project."""
 
     name: str = ""
     """The variable's name; "" for the whole content of a file."""
@@ -130,7 +130,9 @@ class Release(Message):
     risks: tuple[Reason, ...] = ()
     """The risks that only the client can find, for the leader to judge with its own."""
     local_values: tuple[LocalValue, ...] = ()
-    """For a preview: the values that the leader compares with production's. It does not store them."""
+    """For a copy: the values that the leader compares with its original's. It does not store them."""
+    originals: tuple[str, ...] = ()
+    """For a stack's first deploy: the stacks that were deployed from the same project."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

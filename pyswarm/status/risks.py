@@ -33,6 +33,7 @@ class RiskCode(StrEnum):
     OTHER_FILES_READ = "other-files-read"
     VARIABLES_INHERITED = "variables-inherited"
     PREVIEW_GETS_VALUES = "preview-gets-values"
+    COPY_GETS_VALUES = "copy-gets-values"
     OLD_PASSWORD_NEEDED = "old-password-needed"
     DATA_HAS_OTHER_PASSWORD = "data-has-other-password"
     RUN_STOPPED_BY_MOVE = "run-stopped-by-move"
@@ -126,6 +127,7 @@ VERDICTS: Mapping[str, Verdict] = {
     RiskCode.OTHER_FILES_READ: Verdict.REFUSE,
     RiskCode.VARIABLES_INHERITED: Verdict.REFUSE,
     RiskCode.PREVIEW_GETS_VALUES: Verdict.REFUSE,
+    RiskCode.COPY_GETS_VALUES: Verdict.REFUSE,
     # Sharing uploads is normal, and data that no service misses stays where it is.
     Code.SECOND_WRITER: Verdict.WARN,
     Code.NEW_SHARED_VOLUME: Verdict.WARN,

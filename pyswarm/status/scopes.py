@@ -130,7 +130,7 @@ _OWN = """
     data-unused database-version-mismatch volume-data-hidden traefik-guard-ignored sort-order-changes
     port-closed volume-starts-empty database-port-published other-files-read old-password-needed
     data-has-other-password replica-passed-over live-data-passed-over
-    variables-inherited preview-gets-values
+    variables-inherited preview-gets-values copy-gets-values
     writes-lost data-replaced files-older-than-database migration-without-checkpoint
     home-may-still-write replicas-end failover-ends backups-end backup-schedule-ends backup-hook-removed
     unknown-acceptance retention-shortened setting-ignored syntax-outdated project-renamed static-address-shared
