@@ -15,11 +15,12 @@ from pyswarm.rules.backups.times import format_time
 lazy from pyswarm.client import Client
 
 _UNMATCHED: Mapping[UnmatchedCause, str] = {
-    "not-in-source": "stays as it is: {source} has no data under that name",
-    "not-in-target": "is not copied: {stack} uses no volume of that name",
+    "not-in-source": "stays as it is: {source} has no data under that name or at that path",
+    "not-in-target": "is not copied: {stack} has no volume of that name or at that path",
     "shared": "stays as it is: a service outside {stack} uses it",
     "scattered": "stays as it is: it is not on one node's own disk in both stacks",
     "bind": "is neither copied nor replaced: it is a directory of its node",
+    "excluded": "stays as it is: it is left out",
 }
 
 
@@ -77,6 +78,10 @@ def _show_plan(plan: RefreshPlan, request: PlanRefreshRequest) -> None:
     steps = (
         ("Stops {} for the switch, once the data is ready.", plan.stopped),
         ("Runs the migration of {}.", plan.migrating),
+        (
+            "Runs the scrub of {}. Until that has succeeded, only databases and `pre_deploy` run.",
+            plan.scrubbing,
+        ),
         ("Pauses {} until `pyswarm service resume`.", plan.jobs),
     )
     lines += [f"  {text.format(', '.join(names))}" for text, names in steps if names]

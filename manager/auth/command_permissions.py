@@ -190,6 +190,7 @@ RULES: Mapping[str, Rule] = {
     ),
     "volume.put-back": _put_back,
     "volume.rm": _volume,
+    "volume.room": _volume,
     "volume.seed": _seed,
     "volume.merge": _merge,
     "volume.swap-obstacle": _volume,

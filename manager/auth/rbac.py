@@ -371,7 +371,8 @@ def _serving_fields(service: Service | None) -> object:
     if service is None or service.pending_delete:
         return None
     spec = service.spec
-    return replace(spec.task, force_update=0), spec.domains, spec.endpoint, spec.auto_update, spec.pre_deploy
+    commands = spec.pre_deploy, spec.scrub
+    return replace(spec.task, force_update=0), spec.domains, spec.endpoint, spec.auto_update, commands
 
 
 def _changed_routes(before: Object | None, after: Service) -> list[Route]:
@@ -581,9 +582,9 @@ def _access_fields(view: View, spec: ServiceSpec) -> object:
     For a service with privileged access to its node, the result includes further fields, such as placement, published
     ports and labels. Labels matter because templates in the spec can read them.
     """
-    task = spec.task
+    task, commands = spec.task, (spec.pre_deploy, spec.scrub)
     more = (
-        (task.placement, spec.endpoint, spec.labels, spec.volumes_per_slot, spec.auto_update, spec.pre_deploy)
+        (task.placement, spec.endpoint, spec.labels, spec.volumes_per_slot, spec.auto_update, commands)
         if is_privileged(view, task)
         else ()
     )

@@ -206,6 +206,9 @@ class Tables:
             Volume,
             lambda v: ("scratch",) if v.is_scratch else ("replaced",) if v.gets_new_data else (),
         )
+        self.unscrubbed_volumes = self._index(
+            Volume, lambda v: (stack_of(v),) if v.scrub or (v.replacement and v.replacement.scrub) else ()
+        )
         self.directories = self._index(Volume, lambda v: ("",) if v.node_path else ())
         self.volumes_by_backup_source = self._index(Volume, _list_restore_sources)
         self.services_by_previous_file = self._index(
@@ -451,6 +454,10 @@ class View:
     def volumes_being_replaced(self) -> list[Volume]:
         """Return the volumes that are getting new data. A copy that waits for its source has no `replacement` yet."""
         return self._tables.volumes_by_role.get("replaced")
+
+    def unscrubbed_volumes(self, stack: str) -> list[Volume]:
+        """Return the stack's volumes that have data which awaits a scrub, or are switching to such data."""
+        return self._tables.unscrubbed_volumes.get(stack)
 
     def is_restore_source(self, name: str) -> bool:
         """Return whether a backup of the volume `name` is being restored into another."""

@@ -223,7 +223,7 @@ def ingress_network(view: View) -> Network | None:
 def ingress_target(view: View, task: Task, network_id: str) -> IngressTarget | None:
     """Return the task as a target of its service's ingress ports, or None if it may not get connections."""
     member = member_of(view, task, network_id)
-    if member is None or not member.healthy:
+    if member is None or not member.healthy or view.unscrubbed_volumes(stack_of(task)):
         return None
     return IngressTarget(
         address=member.address,

@@ -4,6 +4,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
 from manager.core.state import View
+from manager.releases import scrubs
 from manager.releases.domains import DomainCheck, list_serving_tasks
 from manager.releases.scope import Health
 from manager.releases.views import RevisionProgress, RevisionScope, views
@@ -42,6 +43,9 @@ def decide(view: View, revision: StackRevision, now: float, deadline: ProgressDe
         return None if revision.checkpoint is None else Outcome(find_failure(revision))
     if revision.state == "pre_deploy":
         return _command_outcome(view, revision, now, deadline)
+    failure, task_id = scrubs.find_failure(view, revision.stack)
+    if failure:
+        return Outcome(failure, task_id)
     services = _awaited(view, revision)
     outcome = _rollout_outcome(view, revision, services, now, deadline)
     check = _find_domain_check(view, revision, now, deadline) if outcome == Outcome() else None

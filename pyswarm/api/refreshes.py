@@ -8,7 +8,7 @@ from pyswarm.objects import MountContent, PlanBasis
 from pyswarm.plumbing.message import Message, dataclass
 from pyswarm.specs import StrMap
 
-UnmatchedCause = Literal["not-in-source", "not-in-target", "shared", "scattered", "bind"]
+UnmatchedCause = Literal["not-in-source", "not-in-target", "shared", "scattered", "bind", "excluded"]
 """`shared`: a service of another stack mounts it. `scattered`: it or its partner is not on one node's own disk."""
 
 
@@ -19,6 +19,10 @@ class PlanRefreshRequest(Message):
     source: str = ""
     at: float = 0.0
     """As in `PlanRestoreRequest`, but 0 stands for the source's live data."""
+    only: tuple[str, ...] = ()
+    """The volumes to copy, by their short names or their full ones in either stack; all if this is empty."""
+    excluded: tuple[str, ...] = ()
+    """The volumes that stay as they are."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -64,10 +68,14 @@ class RefreshPlan(Message):
     """The names of the services that stop during the switch."""
     migrating: tuple[str, ...] = ()
     """Those that have a `pre_deploy` command, or whose completion others await."""
+    scrubbing: tuple[str, ...] = ()
+    """Those that have a `scrub` command."""
     jobs: tuple[str, ...] = ()
     """Those that have a schedule, which is paused."""
     warnings: tuple[str, ...] = ()
     basis: PlanBasis | None = None
+    is_selective: bool = False
+    """Whether it follows an `only` or `excluded` of the request, which 0.10.0 ignores."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

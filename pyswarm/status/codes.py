@@ -71,6 +71,8 @@ class Code(StrEnum):
     KILLED_AT_STOP = auto()
     WAITING_FOR_PRE_START = auto()
     WAITING_FOR_NEW_DATA = auto()
+    WAITING_FOR_SCRUB = auto()
+    SCRUB_FAILED = auto()
     WAITING_FOR_PREVIOUS_TASK = auto()
     PREVIOUS_TASK_FAILED = auto()
     PREFLIGHT = auto()

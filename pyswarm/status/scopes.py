@@ -116,6 +116,7 @@ OWN_ARGUMENTS: Mapping[str, str] = {
     Code.VOLUME_WENT_BACK: "kept volume",
     Code.WAITING_FOR_DISK: "paths source volumes",
     Code.WAITING_FOR_NEW_DATA: "service",
+    Code.SCRUB_FAILED: "service stack",
     Code.WAITING_FOR_PATH_NODE: "source",
     Code.WAITING_FOR_VOLUME_CHECK: "volume",
     Code.WAITING_FOR_VOLUME_COPY: "volume volume_alias",

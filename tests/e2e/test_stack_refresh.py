@@ -95,6 +95,26 @@ def refresh_from_now(shop: Site, staging: Site) -> None:
     assert staging.state() == ("x", "x")
 
 
+def refresh_with_a_scrub(staging: Site) -> None:
+    """The scrub needs the migration's column, and runs beside the server of its own service."""
+    db = staging.file["services"]["db"]
+
+    def deploy_scrub(statement: str) -> None:
+        db["x-pyswarm"] = {"scrub": ["psql", "postgres://staging:staging@db/staging", "-c", statement]}
+        staging.succeed("deploy")
+
+    deploy_scrub("UPDATE oders SET note = 'scrubbed'")
+    for _ in range(2):
+        assert 'relation "oders" does not exist' in staging.fail(*REFRESH, *ACCEPT)
+        assert not staging.cluster.running("staging_app")
+    staging.succeed("stack", "restore", "staging", "--undo", "--accept", "writes-lost")
+    assert staging.state() == ("x", "x")
+
+    staging.fail(*REFRESH, *ACCEPT)
+    deploy_scrub("UPDATE orders SET note = 'scrubbed'")
+    assert staging.shell("cat /tmp/seen", service="app") == "a|scrubbed"
+
+
 def refresh_from_the_log(shop: Site, staging: Site) -> None:
     secret = shop.directory / "restic.env"
     secret.write_text("RESTIC_PASSWORD=12345\n")
@@ -134,4 +154,5 @@ def test_staging_gets_productions_data_and_keeps_its_own_passwords(tmp_path: Pat
         staging.sql("CREATE USER worker PASSWORD 'own'")
 
         refresh_from_now(shop, staging)
+        refresh_with_a_scrub(staging)
         refresh_from_the_log(shop, staging)

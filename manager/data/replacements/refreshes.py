@@ -11,7 +11,7 @@ from manager.core.state import View
 from manager.services.schedules import set_paused
 from manager.tasks.slots import ServiceContext, create, group
 from pyswarm.errors import Invalid, NoSuchObject, PermissionDenied
-from pyswarm.objects import Reason, Service, Volume
+from pyswarm.objects import DueScrub, Reason, Service, Volume
 from pyswarm.plumbing.grouping import group_by
 from pyswarm.rules.data.mounts import database_sources
 from pyswarm.rules.services.steps import find_steps
@@ -60,6 +60,14 @@ def hold_for_migration(tx: Transaction, stack: str) -> None:
                     service, data_replaced_at=tx.now, pre_deploy_job="", held_until=tx.now + DATABASE_WAIT
                 )
             )
+
+
+def describe_scrub(view: View, stack: str) -> DueScrub | None:
+    """Return the mark for the data that the stack gets from another, or None if it has no scrub."""
+    names = sorted(
+        s.spec.name for s in view.stack(stack).members(Service) if s.spec.scrub and not s.pending_delete
+    )
+    return DueScrub(services=tuple(names)) if names else None
 
 
 def list_steps(view: View, stack: str) -> list[Service]:

@@ -9,7 +9,8 @@ from manager.core.planner import Transaction
 from manager.core.state import View
 from manager.data.replacements import deliveries
 from manager.data.replacements.basis import read_basis, require_unchanged
-from manager.data.replacements.refreshes import hold_for_migration, pause_jobs, repeat_steps
+from manager.data.replacements.partners import assign_owners
+from manager.data.replacements.refreshes import describe_scrub, hold_for_migration, pause_jobs, repeat_steps
 from manager.data.replacements.states import (
     abandoned,
     is_intact,
@@ -228,15 +229,19 @@ def _commit(
     """Change the specs now, while no task can start, so that each image only ever opens its own data."""
     if replacement.state != "open":
         raise Invalid(f"the replacement of {subject.name} cannot be committed before it is open")
-    replaced = [
-        v for v in volumes_of_replacement(tx.view, replacement.id) if v.spec.name not in replacement.created
-    ]
+    if replacement.source_stack:
+        assign_owners(tx, replacement.stack, replacement.source_stack, replacement.created)
+    # The undo of a refresh empties the volumes that it has created.
+    new = () if replacement.source_stack else replacement.created
+    replaced = [v for v in volumes_of_replacement(tx.view, replacement.id) if v.spec.name not in new]
     begin_replaced_point(tx.view, tx.put, replaced, plain(request.cause)[:_MAX_CAUSE], tx.now)
     if replacement.source_stack:
         close_as_copy(tx, replacement.stack, replacement.source_stack)
         pause_jobs(tx, replacement.stack)
         hold_for_migration(tx, replacement.stack)
+        replacement = replace(replacement, scrub=describe_scrub(tx.view, replacement.stack))
         replacement = replace(replacement, paused=(*replacement.paused, *repeat_steps(tx, replacement.stack)))
+    replacement = replace(replacement, is_in_copy=bool(tx.view.stack(subject.stack).copy_setting.original))
     mark = len(tx.changes)
     if subject.service:
         if bool(replacement.created) != bool(request.job) or (request.job and len(replacement.volumes) > 1):

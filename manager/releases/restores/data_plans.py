@@ -57,7 +57,7 @@ def plan_data(
     # The undone restore or deploy may have changed a volume that only its own code used.
     if goal.point and goal.point.kind != "backup" and not goal.point.is_removal:
         used |= {entry.name: own[entry.name] for entry in goal.point.volumes if entry.name in own}
-    only = tuple(own) if takes_all else _resolve_names(stack, request.only, own)
+    only = tuple(own) if takes_all else resolve_names(stack, request.only, own)
     directories = [
         volume
         for volume in used.values()
@@ -70,7 +70,7 @@ def plan_data(
     )
     databases = {content.source for content in found if holds_database([content])}
     binds = [bind.name for bind in list_binds(view, stack) if not _is_within_any(bind.name, directories)]
-    request = replace(request, only=only, excluded=_resolve_names(stack, request.excluded, own))
+    request = replace(request, only=only, excluded=resolve_names(stack, request.excluded, own))
     choice = choose_data(past, goal, candidates, request, has_other_database=not databases.isdisjoint(binds))
 
     volumes = {name: volume for name, volume in own.items() if name in choice.replaced}
@@ -115,7 +115,7 @@ def _is_within_any(path: str, directories: Iterable[Volume]) -> bool:
     return any(is_within(path, directory.node_path) for directory in directories)
 
 
-def _resolve_names(stack: str, names: Iterable[str], own: Mapping[str, Volume]) -> tuple[str, ...]:
+def resolve_names(stack: str, names: Iterable[str], own: Mapping[str, Volume]) -> tuple[str, ...]:
     """Return the full names of the volumes that a user has named. Raises NotFound."""
     resolved: list[str] = []
     for name in names:
@@ -169,7 +169,7 @@ def _describe_candidate(view: View, volume: Volume, used: Mapping[str, Volume]) 
         name=volume.spec.name,
         has_database=counts and has_database(volume),
         contents=volume.contents if counts else (),
-        has_data=view.is_ready(volume.node_id) and not is_data_missing(view, volume),
+        has_data=view.is_ready(volume.node_id) and not (volume.scrub or is_data_missing(view, volume)),
         replaced_at=volume.replaced_at,
         began_at=0.0 if origin in ("restore", "copy") else began_at,
         companions=companions,

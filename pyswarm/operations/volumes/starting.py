@@ -1,12 +1,12 @@
-"""Waits until services serve on new data, and reports the `pre_deploy` commands that the leader runs on it."""
+"""Waits until services serve on new data, and reports the migrations and scrubs that the leader runs on it."""
 
 import asyncio
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 
 from pyswarm.errors import NotFound
-from pyswarm.identity.stack_names import stack_filter
-from pyswarm.objects import Service
+from pyswarm.identity.stack_names import stack_filter, stack_of
+from pyswarm.objects import DueScrub, Service
 from pyswarm.operations.events import ignore
 from pyswarm.operations.volumes.events import Notice, OnEvent, Step, StepBegun
 from pyswarm.plumbing.clock import SystemClock
@@ -48,11 +48,39 @@ async def start_on_new_data(
 ) -> None:
     """Wait for the stack's due commands and for the services. Raises NotConverged."""
     on_event(StepBegun(Step.STARTING))
-    if stack and await _read_due(client, stack):
-        await wait_until_serving(client, filter(database_sources, services), on_event)
+    scrub = stack and await _read_scrub(client, stack)
+    if stack and (scrub or await _read_due(client, stack)):
+        # Until the scrub, only the leader knows which of these may start.
+        await wait_until_serving(client, () if scrub else filter(database_sources, services), on_event)
         await await_commands(client, stack, lambda name: on_event(StepBegun(Step.MIGRATING, subject=name)))
+        await _await_scrubs(client, stack, on_event)
         on_event(StepBegun(Step.STARTING))
     await wait_until_serving(client, services, on_event)
+
+
+async def _await_scrubs(client: Client, stack: str, on_event: OnEvent) -> None:
+    """Wait until the stack has no unscrubbed data. Raises NotConverged, with the output of the command that failed."""
+    while scrub := await _read_scrub(client, stack):
+        on_event(StepBegun(Step.SCRUBBING))
+        if scrub.job:
+            try:
+                job = await client.get(Service, scrub.job)
+                await converged(client, Wait(services=[job.id]), SystemClock(), Unseen())
+            except NotFound:
+                pass  # it has succeeded, or is repeated
+            except NotConverged as error:
+                if (latest := await _read_scrub(client, stack)) and latest.job == scrub.job:
+                    raise NotConverged(
+                        f"the scrub has not succeeded, so nothing starts until a deploy has repeated it: {error}"
+                    ) from None
+        elif scrub.failure:
+            raise NotConverged(scrub.failure.text)
+        await client.wait_for_change(("type", "volume"))
+
+
+async def _read_scrub(client: Client, stack: str) -> DueScrub | None:
+    volumes = await outlast_outages(client, client.volumes, ignore)
+    return next((volume.scrub for volume in volumes if volume.scrub and stack_of(volume) == stack), None)
 
 
 async def await_commands(client: Client, stack: str, on_begun: Callable[[str], object]) -> None:

@@ -95,6 +95,7 @@ def holds_resources(task: Task) -> bool:
     return bool(task.node_id) and TaskState.ASSIGNED <= task.status.state <= TaskState.RUNNING
 
 
+_DATA_WAITS = (Code.WAITING_FOR_NEW_DATA, Code.WAITING_FOR_SCRUB)
 _VOLUME_WAITS = (
     Code.WAITING_FOR_VOLUME_CHECK,
     Code.WAITING_FOR_VOLUME_REMOVAL,
@@ -107,7 +108,7 @@ _VOLUME_WAITS = (
 def awaits_data(task: Task) -> bool:
     """Return whether the task waits for a move, copy or restore of its volume. That is progress, however long it takes:
     the operation fails by itself if it cannot go on."""
-    if live(task) and task.waiting_reason and task.waiting_reason.code == Code.WAITING_FOR_NEW_DATA:
+    if live(task) and task.waiting_reason and task.waiting_reason.code in _DATA_WAITS:
         return True
     error = task_error(task.status) if task.status.state <= TaskState.PENDING and live(task) else None
     return error is not None and error.code in _VOLUME_WAITS

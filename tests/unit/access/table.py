@@ -303,6 +303,7 @@ VERBS = (
     Verb("- + - + + - -", "volume.create", VOLUME),
     Verb("- + - + + - -", "volume.fill", VOLUME),
     Verb("- + - + + - -", "volume.swap-obstacle", VOLUME),
+    Verb("- + - + + - -", "volume.room", VOLUME),
     Verb("- + - + + - -", "volume.seed", VOLUME | {"source": "shop_spare"}),
     Verb("- - - - + - -", "volume.seed", VOLUME | {"source": "unrecorded"}),
     Verb("- - - - + - -", "volume.merge", VOLUME | {"source": "shop_spare"}),

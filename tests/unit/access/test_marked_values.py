@@ -134,7 +134,7 @@ UNMARKED = {
     "it only passes through to or from a node": "BundleChunk.data ExecInputMessage.data NodeCommand.data "
     "LogSearch.level LogSearch.pattern",
     "the leader takes only the labels that say where kept data is from": "ReplacementRequest.labels",
-    "`mill` has one, which its git job sends": "ServiceSpec.pre_deploy",
+    "`mill` has one, which its git job sends": "ServiceSpec.pre_deploy ServiceSpec.scrub",
     "viewers read labels that no variable went into": "NodeSpec.labels ClusterSpec.labels",
     "this cluster cannot take it; test_values.py has its rule": "AcmeSettings.directory ExternalCA.url "
     "ClusterSpec.ui_key ContainerSpec.storage_opt DeviceRequest.options Route.open_paths",

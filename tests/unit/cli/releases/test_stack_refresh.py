@@ -72,6 +72,28 @@ def test_the_plan_names_the_key_that_the_data_needs(swarm, project, mounts):
     assert "APP_KEY" not in run(swarm, refresh)
 
 
+def test_volumes_with_other_names_are_matched_by_their_place_and_can_be_left_out(swarm, project):
+    deploy(swarm, project, "shop", "uploads:/uploads", "queue:/queue")
+    deploy(swarm, project, "staging", "files:/uploads", "queue:/queue")
+    for selection in "--except queue", "--except shop_queue", "--only files", "--only shop_uploads":
+        output = run(swarm, f"stack restore staging --from shop --dry-run {selection}")
+        assert "staging_files is replaced by a copy of shop_uploads" in output
+        assert "staging_queue stays as it is: it is left out" in output
+    assert "has no volume qeue" in run(swarm, "stack restore staging --from shop --except qeue", 1)
+
+
+def test_a_copy_that_does_not_fit_is_refused_before_it_starts(swarm, project, monkeypatch):
+    async def answer(broker, node_id, request):
+        return {"volume.measure": 1000, "volume.room": 1500}[request.verb]
+
+    monkeypatch.setattr("manager.releases.restores.refresh_room.ask_node", answer)
+    for stack in "shop", "staging":
+        deploy(swarm, project, stack, "uploads:/uploads", "queue:/queue")
+    assert "needs about 2" in run(swarm, "stack restore staging --from shop --accept data-replaced", 1)
+    assert not swarm.objects(lambda view: [volume for volume in view.all(Volume) if volume.move])
+    run(swarm, "stack restore staging --from shop --dry-run --except queue")
+
+
 def test_swapped_arguments_ask_with_the_stack_whose_data_is_replaced(swarm, project, monkeypatch):
     for stack in "shop", "staging":
         deploy(swarm, project, stack, "uploads:/uploads")
@@ -101,7 +123,7 @@ def test_a_volume_that_the_source_mounts_too_stays(swarm, project):
         (POSTGRES_16, MYSQL, "data", "the same engine"),
         (POSTGRES_16, None, "data", "no service is known to run such a server on staging_data"),
         (None, POSTGRES_16, "data", "shop_data has no such database"),
-        (POSTGRES_16, POSTGRES_16, "other", "not in volumes of the same name"),
+        (POSTGRES_16, POSTGRES_16, "/srv/other", "not in matching volumes"),
         (POSTGRES_15, POSTGRES_16, "data", ""),
     ],
 )
