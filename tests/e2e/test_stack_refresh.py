@@ -41,7 +41,7 @@ class Site(Project):
         self.app = {
             **client,
             "command": ["sh", "-c", "psql -qAt -c 'TABLE orders' > /tmp/seen; sleep infinity"],
-            "volumes": ["uploads:/uploads", f"{name}-only:/cache"],
+            "volumes": ["uploads:/uploads", f"{name}-only:/{name}"],
             "x-pyswarm": {"keep_anonymous_volumes": False},
         }
         self.migrate("CREATE TABLE IF NOT EXISTS orders (name text)")

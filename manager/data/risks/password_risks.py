@@ -43,7 +43,8 @@ def warn_about_keys(view: View, factory: ObjectFactory, plan: RefreshPlan) -> tu
     warnings: dict[str, str] = {}
     for pair in plan.volumes:
         volume = view.by_name(Volume, pair.name)
-        assert volume is not None, "the plan is from this view"
+        if volume is None:
+            continue  # an anonymous volume that the refresh creates
         data = ArrivingData([volume], pair.source.name, None if pair.is_live else pair.source.at)
         for risk in compare_with_release(
             view, factory, data, lambda _: True
