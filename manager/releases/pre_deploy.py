@@ -8,7 +8,7 @@ from manager.core.planner import Transaction
 from manager.core.state import Changed, View
 from manager.mounts import one_offs
 from manager.releases.views import RevisionProgress, updated
-from manager.services.desired import new_service
+from manager.services.desired import new_service, update_service
 from manager.stacks import leftovers
 from manager.tasks.unscrubbed import find_hold
 from pyswarm.api import DeployAction, DeployResponse
@@ -87,16 +87,23 @@ def start(tx: Transaction, revision: StackRevision, specs: Sequence[ServiceSpec]
     recorded.
 
     The command belongs to a service whose dependencies may not exist yet. On a first deploy, for example, a migration
-    has no database. Missing dependencies are therefore created too, unless they must wait for another `pre_deploy`
-    command."""
+    has no database. Missing dependencies are therefore created too, and stopped ones are started, unless they must wait
+    for another `pre_deploy` command."""
     by_name = {spec.name: spec for spec in specs}
     progress = RevisionProgress.of(revision)
     service = by_name[progress.commands[0]]
     dependencies = _dependencies(by_name, service.name)
-    missing = {name for name in dependencies if name in by_name and tx.view.service_named(name) is None}
+    existing = {name: tx.view.service_named(name) for name in dependencies if name in by_name}
+    missing = {
+        name
+        for name, old in existing.items()
+        if old is None or (old.spec.stopped and not by_name[name].stopped)
+    }
     held = missing.intersection(progress.commands)
     early = sorted(name for name in missing - held if not held & _dependencies(by_name, name).keys())
-    started = tuple(new_service(tx, by_name[name]).id for name in early)
+    for stopped in filter(None, map(existing.get, early)):
+        update_service(tx, stopped, by_name[stopped.spec.name])
+    started = tuple(new_service(tx, by_name[name]).id for name in early if existing[name] is None)
     leftovers.start_after_removed(tx, started)
     suffix = f"pre-deploy-{revision.number}-{len(progress.commands)}"
     job = describe_job(tx.view, service, specs, suffix, service.pre_deploy)
