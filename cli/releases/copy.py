@@ -28,16 +28,32 @@ lazy from pyswarm.client import Client
     multiple=True,
     help="Start only this service and those it needs. Can be repeated.",
 )
+@click.option(
+    "--except", "excluded", metavar="VOLUME", multiple=True, help="Leave this volume empty. Can be repeated."
+)
+@click.option("--no-scrub", is_flag=True, help="Do not run the stack's scrub commands on the copy.")
 @click.option("--dry-run", is_flag=True, help="Show the plan without changing anything.")
 @connected
 async def copy(
-    client: Client, original: str, name: str, at: str | None, only: tuple[str, ...], dry_run: bool
+    client: Client,
+    original: str,
+    name: str,
+    at: str | None,
+    only: tuple[str, ...],
+    excluded: tuple[str, ...],
+    no_scrub: bool,
+    dry_run: bool,
 ) -> None:
     """Start a temporary stack beside another, with its code and data of now or of an earlier time.
 
     The copy is closed to the outside, and gets none of the original's secret values. It is removed after a day."""
     request = CopyStackRequest(
-        stack=name, original=original, at=0.0 if at is None else parse_time(at), only=only
+        stack=name,
+        original=original,
+        at=0.0 if at is None else parse_time(at),
+        only=only,
+        excluded=excluded,
+        skips_scrub=no_scrub,
     )
     plan = await plan_copy(client, request)
     cluster = current_app().cluster_description

@@ -114,7 +114,12 @@ def open_copy(tx: Transaction, stack: str, name: str, lifetime: float, seed: byt
     # Variables that were stored for this name beforehand are the caller's own only if her role covers the name.
     variables = tx.view.stack(name).variables
     is_prepared = variables and not variables.left and tx.operates(name)
-    if _is_taken(tx.view, name, variables if is_prepared else None):
+    is_foreign = any(
+        not tx.operates(name[:end])
+        for end, letter in enumerate(name)
+        if letter == "_" and tx.view.revisions(name[:end])
+    )
+    if is_foreign or _is_taken(tx.view, name, variables if is_prepared else None):
         raise Conflict(
             f"the name {name} is in use, or a removed stack has left something under it: choose another"
         )

@@ -15,6 +15,7 @@ from manager.releases.copies.specs import Conversion, keep_services, select_serv
 from manager.releases.restores.definition import find_definition
 from manager.secrets.copied_values import ValueFilter
 from manager.stacks import changes, previews
+from manager.tasks.unscrubbed import is_database_server
 from pyswarm.api import (
     CopyPlan,
     CopyStackRequest,
@@ -25,11 +26,11 @@ from pyswarm.api import (
 )
 from pyswarm.errors import Invalid
 from pyswarm.identity.stack_names import shared_name
-from pyswarm.objects import Config, Preview, Secret
+from pyswarm.objects import Config, Preview, Secret, Volume
 from pyswarm.rules.data.contents import contents_of_service
 from pyswarm.rules.databases.dumps.tools import dumpable
 from pyswarm.rules.stacks.revisions import files_revision
-from pyswarm.rules.tasks.states import is_job
+from pyswarm.rules.volumes.volume_writers import mounts_volume
 from pyswarm.specs import (
     JOB_KINDS,
     ConfigSpec,
@@ -84,40 +85,48 @@ def plan_deploy(
 ) -> tuple[DeployRequest, CopyPlan]:
     """Return the copy's deploy for the request's action."""
     assert request.code is not None, "the handler has chosen it"
-    conversion = Conversion(copy, original.content)
-    specs = conversion.choose_services(request.only, ())
-    if not specs:
+    conversion, all_specs = Conversion(copy, original.content), original.content.services
+    wanted = conversion.choose_services(request.only)
+    if not wanted:
         raise Invalid("\n".join((f"a copy of stack {copy.of} would have no service", *conversion.left_out)))
+    # A scrub runs even if its own service is not wanted.
+    scrubbing = [] if request.skips_scrub else conversion.choose_scrubs()
+    specs = keep_services(all_specs, wanted if request.action == "start" else {*wanted, *scrubbing})
     values = _Values(view, factory, conversion, original)
     services = [values.convert_service(conversion.convert_service(spec)) for spec in specs]
-    servers = (
-        s for s in contents.services_of(view, copy.of) if dumpable(contents_of_service(s)) and not is_job(s)
-    )
-    names = [spec.name for spec in services]
-    databases = [name for server in servers if (name := conversion.rename(server.spec.name)) in names]
+    services = [replace(spec, scrub=()) if request.skips_scrub else spec for spec in services]
+    names = {spec.name for spec in specs}
+    servers = [
+        s for s in contents.services_of(view, copy.of) if s.spec.name in names and is_database_server(view, s)
+    ]
+    if request.action != "start":
+        services = _hold_apps(services, [conversion.rename(server.spec.name) for server in servers])
     deploy = DeployRequest(
         stack=copy.stack,
-        services=tuple(services if request.action == "start" else _hold_apps(services, databases)),
+        services=tuple(services),
         networks=tuple(conversion.networks.values()),
         volumes=tuple(conversion.volumes.values()),
         secrets=tuple(values.secrets.values()),
         configs=tuple(values.configs.values()),
+        prune=True,
         release=Release(message=f"Copy of {copy.of}"),
     )
+    stored = (volume for volume in view.stack(copy.of).members(Volume) if volume.node_id)
     return deploy, CopyPlan(
         code=request.code,
-        services=tuple(names),
-        databases=tuple(databases),
-        left_out=tuple(conversion.left_out),
+        services=tuple(map(conversion.rename, sorted(wanted))),
+        databases=tuple(conversion.rename(s.spec.name) for s in servers if dumpable(contents_of_service(s))),
+        scrubbing=tuple(spec.name for spec in services if spec.scrub),
+        left_out=tuple(dict.fromkeys(conversion.left_out)),
         withheld_variables=tuple(sorted(values.filter.withheld)),
         withheld_files=tuple(sorted(values.withheld_files)),
-        has_data=bool(deploy.volumes or databases),
+        has_data=any(mounts_volume(spec, volume) for volume in stored for spec in specs),
     )
 
 
-def _hold_apps(services: Sequence[ServiceSpec], databases: Sequence[str]) -> list[ServiceSpec]:
+def _hold_apps(services: Sequence[ServiceSpec], servers: Sequence[str]) -> list[ServiceSpec]:
     """Return the services as they wait for their data. A job cannot be stopped, so it is created later."""
-    running = select_services(services, databases)
+    running = select_services(services, servers)
     present = running | {spec.name for spec in services if spec.mode.kind not in JOB_KINDS}
     return [
         replace(spec, stopped=spec.name not in running, pre_deploy=(), domains=())

@@ -7,7 +7,7 @@ from hashlib import sha256
 from manager.auth import privileges
 from pyswarm.api import RevisionContent
 from pyswarm.docker.labels import LENT_TO
-from pyswarm.errors import NotFound
+from pyswarm.errors import Invalid, NotFound
 from pyswarm.identity.stack_names import member_key, member_name, stack_labels
 from pyswarm.objects import Preview
 from pyswarm.rules.containers import docker_socket
@@ -75,20 +75,28 @@ class Conversion:
         project = {_PROJECT_LABEL: self.copy.stack} if _PROJECT_LABEL in kept else {}
         return kept | project | stack_labels(self.copy.stack)
 
-    def choose_services(self, only: Iterable[str], also: Iterable[str]) -> list[ServiceSpec]:
-        """Return the original's services that the copy has: by default all that it can, or else `only` and `also`."""
+    def choose_services(self, only: Iterable[str]) -> set[str]:
+        """Return the original's services that the copy has: all that it can run, or those that `only` needs."""
         specs, stack = self.content.services, self.copy.of
         names = {spec.name for spec in specs}
         wanted = [name if name in names else member_name(stack, name) for name in only]
         for name in sorted(set(wanted) - names):
             listed = ", ".join(member_key(stack, spec.name) for spec in specs)
             raise NotFound(f"stack {stack} has no service {member_key(stack, name)}, only {listed}")
-        chosen = select_services(specs, wanted) | set(also) if wanted else names
+        chosen = select_services(specs, wanted) if wanted else names
         for spec in specs:
             if spec.name in chosen and (obstacle := _find_obstacle(spec)):
                 self.left_out.append(f"{member_key(stack, spec.name)} is left out: a copy {obstacle}")
                 chosen.remove(spec.name)
-        return keep_services(specs, chosen)
+        return chosen
+
+    def choose_scrubs(self) -> set[str]:
+        """Return the original's services that have a scrub, and those that they need."""
+        names = [spec.name for spec in self.content.services if spec.scrub]
+        chosen = self.choose_services(names) if names else set[str]()
+        for name in sorted(set(names) - chosen):
+            raise Invalid(f"a copy cannot run {name}, which has a scrub: to go without that, add --no-scrub")
+        return chosen
 
     def convert_service(self, spec: ServiceSpec) -> ServiceSpec:
         container = spec.task.container

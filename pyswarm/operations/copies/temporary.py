@@ -1,5 +1,6 @@
 """Starts a temporary copy of a stack beside it: `plan_copy` says how, and `copy_stack` does that."""
 
+from contextlib import suppress
 from dataclasses import replace
 
 from pyswarm.api import ALL_RISKS, CopyPlan, CopyStackRequest, PlanRefreshRequest
@@ -24,19 +25,23 @@ async def copy_stack(
 ) -> None:
     """Create the copy, fill it, and wait until its services are healthy. Raises NotConverged if they fail.
 
-    After a failure the copy stays until it expires, so that its logs can be read."""
+    The copy then stays until it expires, so that its logs can be read. Any other error removes it."""
     request = replace(request, code=plan.code)
+    name = request.stack
     created = await client.copy_stack(replace(request, action="create"))
     try:
         await fill_copy(client, request, created, on_event)
         on_event(StepBegun(Step.STARTING))
         await _await_revision(client, await client.copy_stack(replace(request, action="start")))
-    except PyswarmError as error:
-        name = request.stack
+    except NotConverged as error:
         advice = (
             f"{request.original} is unchanged. See `pyswarm why {name}`, and then `pyswarm stack rm {name}`"
         )
         raise reworded(error, f"{error}\n{advice}") from None
+    except PyswarmError:
+        with suppress(PyswarmError):  # then it expires
+            await client.remove_stack(name, only_preview=True)
+        raise
 
 
 async def fill_copy(client: Client, request: CopyStackRequest, created: CopyPlan, on_event: OnEvent) -> None:
@@ -46,9 +51,17 @@ async def fill_copy(client: Client, request: CopyStackRequest, created: CopyPlan
     for name in created.databases:
         await find_database(client, name)  # this waits until its node has reported its files
     if created.has_data:
-        wanted = PlanRefreshRequest(stack=request.stack, source=request.original, at=request.at)
+        wanted = PlanRefreshRequest(
+            stack=request.stack, source=request.original, at=request.at, excluded=request.excluded
+        )
         refresh = await plan_refresh(client, wanted, on_event)
-        for text in refresh.warnings:
+        empty = (
+            data.title for data in refresh.plan.unmatched if data.cause in ("not-in-source", "scattered")
+        )
+        for text in (
+            *refresh.warnings,
+            *(f"{title} gets no data from {request.original}" for title in empty),
+        ):
             on_event(Notice(text))
         # The data that this replaces is empty, so its risks are nobody's concern.
         consent = Consent(warn=ignore, accepted=(ALL_RISKS,))

@@ -24,6 +24,10 @@ def describe_details(plan: CopyPlan, request: CopyStackRequest, zone: tzinfo | N
     services = ", ".join(member_key(request.stack, name) for name in plan.services)
     yield f"Runs {services} from revision {plan.code.revision}, closed to the outside. {original} is not changed."
     yield from (f"{text}." for text in plan.left_out)
+    if plan.scrubbing:
+        yield "Scrubs the data first. For the rows as they were, use --no-scrub."
+    if request.excluded:
+        yield f"Leaves {', '.join(request.excluded)} empty."
     if names := plan.withheld_variables:
         yield (
             f"Gets new or empty values for {', '.join(names)}. To pass one on to all copies and previews, first run "
@@ -38,7 +42,7 @@ def describe_details(plan: CopyPlan, request: CopyStackRequest, zone: tzinfo | N
 
 def advise(plan: CopyPlan, name: str) -> Iterator[str]:
     """Say how to use a copy that has started."""
-    for service in plan.databases:
+    for service in (name for name in plan.databases if name in plan.services):
         yield f"Query it in `pyswarm exec -it {service} sh`, or run `pyswarm database dump {service}`"
     yield f"It is removed in a day. To keep it, run `pyswarm stack keep {name}`"
     yield f"To remove it now, run `pyswarm stack rm {name}`"
