@@ -32,6 +32,7 @@ from deployer.copies.originals import find_originals
 from deployer.events import Accepted, Event, Listener, Notice, if_interrupted, ignore
 from deployer.fetching import complete_stack, reading_ahead
 from deployer.file_modes import check_modes
+from deployer.git_queries import mark_committed_configs
 from deployer.loading import Stack
 from deployer.notes import NoteFilter, loader_notices
 from deployer.previews import conversion as previews
@@ -226,6 +227,8 @@ class Deployment:
             )
             for text in credentials.expiry_warnings(specs.services):
                 on_event(Notice(text))
+        if stack.sources and stack.reader is not None and stack.reader.is_local:
+            stack = replace(stack, sources=await asyncio.to_thread(mark_committed_configs, stack.sources))
         self.stack = replace(stack, specs=specs)
         if (
             stack.project and stack.sources and not options.release.git_attempt

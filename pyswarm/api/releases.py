@@ -36,6 +36,8 @@ class SourceFile(Message):
     source: str = ""
     """The config or secret whose data this file holds. In a deploy request, this is the object's name. In a stored
     revision, it is the id of the version that was deployed."""
+    is_committed: bool = False
+    """For a config: whether git has its file, so that it is code, and a temporary copy gets it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

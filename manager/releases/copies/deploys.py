@@ -49,8 +49,13 @@ class Original:
     content: RevisionContent
     files: Mapping[str, Secret | Config]
     """By id. An external one may be gone."""
-    is_committed: bool
-    """Whether it comes from a repository, so that its configs are part of its code."""
+    is_from_git: bool
+
+    def is_committed(self, config: Config) -> bool:
+        """Return whether the config is part of the code. A deploy's request has its name in place of its id."""
+        files = self.content.sources.files if self.content.sources else ()
+        names = (config.id, base_name(config.spec))
+        return self.is_from_git or any(file.is_committed and file.source in names for file in files)
 
 
 def read_code(view: View, factory: ObjectFactory, code: RestoredCode) -> Original:
@@ -168,7 +173,7 @@ class _Values:
         file, text = self._original.files[reference.source_id], self._texts[reference.source_id]
         if file.id in self._allowed:
             converted = text
-        elif isinstance(file, Secret) or self._original.is_committed:
+        elif isinstance(file, Secret) or self._original.is_committed(file):
             converted = self.filter.replace_known(text)
         else:
             converted = self.filter.convert_file(text)

@@ -1,5 +1,6 @@
 """What the leader makes of a stack's temporary copy, and how that ends. tests/e2e fills one with real data."""
 
+import subprocess
 from dataclasses import replace
 
 import pytest
@@ -112,6 +113,32 @@ def test_the_advised_commands_pass_values_on(shop):
     assert (web["PAYMENT_KEY"], web["SIGN"]) == ("live-payment-key", "own")
     assert read_env(shop, "probe_db")["POSTGRES_PASSWORD"] == "pw-of-production"
     assert "PAYMENT_KEY" not in plan.withheld_variables and plan.withheld_files == ("config shop_settings",)
+
+
+@pytest.mark.needs("git")
+def test_a_config_that_git_has_is_code(shop, project):
+    for command in ("init -q", "add settings.ini"):
+        subprocess.run(["git", *command.split()], cwd=project, check=True)
+    (project / ".env").write_text(f"{DOTENV}NEW=1\n")
+    deploy(shop)
+    assert copy(shop, "plan").withheld_files == ("secret shop_token",)
+
+
+def test_a_scrub_runs_although_its_service_is_not_wanted(swarm, project):
+    web = service(depends_on=["db"], **{"x-pyswarm": {"scrub": "anonymize"}})
+    write(project, {"web": web, "db": postgres(16)}, name="shop", volumes={"data": {}})
+    deploy(swarm)
+    assert not copy(swarm, "plan", skips_scrub=True).scrubbing
+    assert copy(swarm, only=("db",)).scrubbing == ("probe_web",) and specs(swarm)["probe_web"].stopped
+    assert not copy(swarm, "start", only=("db",)).scrubbing
+
+
+def test_a_migration_starts_the_services_that_it_needs(swarm, project):
+    web = service(depends_on=["cache"], **{"x-pyswarm": {"pre_deploy": "migrate"}})
+    write(project, {"web": web, "cache": service()}, name="shop")
+    deploy(swarm)
+    run(swarm, "stack copy shop probe")
+    assert not specs(swarm)["probe_cache"].stopped and not specs(swarm)["probe_web"].stopped
 
 
 def test_only_the_database_runs_until_the_start_and_nothing_is_shared(shop):
