@@ -239,10 +239,14 @@ class Deployment:
         """Find what a preview, or a second stack of a project at its first deploy, would get from this machine."""
         if preview := self.stack.preview:
             originals = {preview.of: (await variables.deployed_sources(self.client, preview.of))[1]}
-        elif not self.running and self.stack.reader and self.stack.reader.is_local:
-            originals = await find_originals(self.client, self.stack)
-        else:
+        elif self.stack.reader is None or not self.stack.reader.is_local:
             return
+        elif self.running:
+            if (await variables.deployed_sources(self.client, self.stack.name))[1].is_trimmed:
+                self.stack = await asyncio.to_thread(local_values.trim, self.stack)
+            return
+        else:
+            originals = await find_originals(self.client, self.stack)
         self._originals = tuple(originals)
         if originals:
             self.stack, self._local_values = await asyncio.to_thread(

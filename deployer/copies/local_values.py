@@ -48,6 +48,11 @@ def trace(
     return replace(stack, sources=tracer.trim_sources()), values
 
 
+def trim(stack: Stack) -> Stack:
+    """Return a copy without the local values that only its history would get, where its operators could read them."""
+    return replace(stack, sources=_Tracer(stack).trim_sources())
+
+
 class _Tracer:
     def __init__(self, stack: Stack) -> None:
         assert stack.project is not None and stack.sources is not None
@@ -104,7 +109,7 @@ class _Tracer:
             used = {name: value for name, value in values.items() if self._is_used(name, value)}
             return file if used == values else replace(file, data=dotenv.render(used).encode())
 
-        return replace(self._sources, files=tuple(map(trimmed, self._sources.files)))
+        return replace(self._sources, files=tuple(map(trimmed, self._sources.files)), is_trimmed=True)
 
     # ------------------------------------------------------------------------------ variables
 

@@ -67,6 +67,8 @@ class StackSources(Message):
     """The variables of `x-pyswarm.generate`. Each had a value, which may have come from an encrypted file."""
     generated_variables: tuple[str, ...] = ()
     """The `variables` whose values the leader made. The leader sets this, and hides those values from clients."""
+    is_trimmed: bool = False
+    """Whether the env files lack the values that the stack does not use, because those may be its original's."""
 
 
 ValueRoute = Literal["shell", "dotenv", "option", "compose", "file", "build", "mount"]

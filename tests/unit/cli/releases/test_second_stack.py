@@ -32,8 +32,12 @@ def test_both_advised_commands_work(swarm, project, use, is_shared):
     assert "staging_web" not in specs(swarm)
     own, shared = re.findall("`pyswarm (stack env set.*?)`", text)
     swarm(*shlex.split(shared if is_shared else own))
-    deploy(swarm, "staging")
-    assert (REAL in repr(specs(swarm)["staging_web"])) == is_shared
+    for version in (1, 2):
+        write(project, {"web": service(version, **use)})
+        swarm("stack", "deploy", "-p", "staging")
+    swarm("stack", "export", "staging", "--secrets", "-o", "out")
+    readable = [specs(swarm)["staging_web"], *(file.read_text() for file in (project / "out").iterdir())]
+    assert (REAL in repr(readable)) == is_shared
 
 
 def test_it_is_checked_once_and_in_a_copied_directory_too(swarm, project, monkeypatch):
