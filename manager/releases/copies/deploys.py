@@ -13,6 +13,7 @@ from manager.data.restore_points.definitions import list_files
 from manager.releases import contents
 from manager.releases.copies.specs import Conversion, keep_services, select_services
 from manager.releases.restores.definition import find_definition
+from manager.releases.restores.refresh_plans import list_external
 from manager.secrets.copied_values import ValueFilter
 from manager.stacks import changes, previews
 from manager.tasks.unscrubbed import is_database_server
@@ -116,7 +117,7 @@ def plan_deploy(
         prune=True,
         release=Release(message=f"Copy of {copy.of}"),
     )
-    stored = (volume for volume in view.stack(copy.of).members(Volume) if volume.node_id)
+    stored = (v for v in (*view.stack(copy.of).members(Volume), *list_external(view, copy.of)) if v.node_id)
     return deploy, CopyPlan(
         code=request.code,
         services=tuple(map(conversion.rename, sorted(wanted))),

@@ -56,6 +56,7 @@ def plan_refresh(
     if view.unscrubbed_volumes(source):
         raise Conflict(f"the data of stack {source} is not scrubbed yet: see `pyswarm status {source}`")
     offered = [v for v in _list_used(view, source, is_admin) if v.node_id or not is_on_one_node(v)]
+    offered += list_external(view, source) if is_admin else ()
     own = _list_used(view, stack, is_admin)
     places = {display_name(volume): volume for volume in list_anonymous_places(view, stack, source)}
     own += [volume for title, volume in places.items() if title not in map(display_name, own)]
@@ -118,6 +119,13 @@ def _list_used(view: View, stack: str, is_admin: bool) -> list[Volume]:
     used = (volume for volume in (*ordinary, *directories) if any(mounts_volume(s, volume) for s in specs))
     # A replica may have left several anonymous volumes at one path.
     return sorted((v for v in used if not v.owner or replica_volumes.owner(view, v)), key=display_name)
+
+
+def list_external(view: View, stack: str) -> list[Volume]:
+    """Return the volumes with data that the stack's services mount, and that belong to no stack."""
+    specs = [service.spec for service in services_of(view, stack)]
+    unowned = (volume for volume in list_ordinary(view.volumes()) if volume.node_id and not stack_of(volume))
+    return [volume for volume in unowned if any(mounts_volume(spec, volume) for spec in specs)]
 
 
 def _is_shared(view: View, volume: Volume) -> bool:
@@ -187,7 +195,8 @@ def _pair_servers(view: View, volume: Volume, partner: Volume, content: MountCon
 def _find_server(view: View, volume: Volume) -> Service | None:
     """Return the service that runs the volume's database. Others may mount it too, as to save its files."""
     own = {service.id for service in services_of(view, stack_of(volume))}
-    writers = [s for s in list_writers(view, volume) if s.id in own and dumpable(contents_of_service(s))]
+    writers = [s for s in list_writers(view, volume) if s.id in own or not stack_of(volume)]
+    writers = [service for service in writers if dumpable(contents_of_service(service))]
     return min(writers, key=lambda s: (is_job(s), server_of(s.spec.task) is None, s.spec.name), default=None)
 
 

@@ -38,9 +38,11 @@ _LINES = """
     stack git pause mill
     stack git resume mill
     stack git webhook mill
+    stack copy shop probe --dry-run
     stack history shop
     stack history mill
     stack import compose.yml
+    stack keep shop
     stack key shop
     stack logs shop
     stack ls

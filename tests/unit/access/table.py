@@ -487,7 +487,7 @@ WEB = (
     Web("+ + ? + + - -", "GET /api/stacks/shop/restore-points"),
     Web("+ + + + + - -", "GET /api/removed-stacks"),
     Web("- + - + + - -", "WS /api/stacks/shop/restore?undo=true", fails="nothing to undo"),
-    Web("- + - + + - -", "WS /api/stacks/shop/copy?copy=probe&at=14:30", fails="restore point"),
+    Web("- + - + + - -", "WS /api/stacks/shop/copy?copy=probe&at=2020-01-01", fails="stack backups"),
     Web("- + + + + - -", "POST /api/stacks/shop/cancel", {"number": 2}, fails="has already ended"),
     Web("- + - + + - -", "GET /api/stacks/shop/release-log"),
     Web("+ + ? + + - -", "GET /api/stacks/shop/outside-files"),

@@ -11,7 +11,7 @@ from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Config, NodeState, Secret
 from pyswarm.rules.stacks.generated_values import list_texts
 from tests.unit.previews import cleaning, deploy_preview, running_with_domains, write_shop
-from tests.unit.restore_points import ask, run
+from tests.unit.restore_points import ask, mark_stored, run
 from tests.unit.service_data import DATA, POSTGRES_16, postgres, report_content
 from tests.unit.stack_releases import NODES, service, specs, write
 
@@ -151,6 +151,22 @@ def test_only_the_database_runs_until_the_start_and_nothing_is_shared(shop):
     assert "agent is left out" in plan.left_out[0] and "lacks /etc/localtime" in plan.left_out[1]
     copy(shop, "start")
     assert specs(shop)["probe_db"] == db and specs(shop)["probe_web"] == replace(web, stopped=False)
+
+
+def test_an_external_volume_becomes_the_copys_own_and_gets_its_data(swarm, project):
+    run(swarm, "volume create legacy")
+    write(
+        project,
+        {"web": service(volumes=["legacy:/files"])},
+        name="shop",
+        volumes={"legacy": {"external": True}},
+    )
+    deploy(swarm)
+    mark_stored(swarm)
+    assert copy(swarm).has_data
+    assert "probe_legacy is replaced by a copy of legacy" in run(
+        swarm, "stack restore probe --from shop --dry-run"
+    )
 
 
 def test_only_takes_what_a_service_needs(shop):
