@@ -66,6 +66,7 @@ ROWS: Sequence[Callable[[Staged], Iterable[Reason]]] = (
     restore_risks.find_restore_risks,
     restore_risks.find_lost_writes,
     refreshes.find_refreshed_stacks,
+    refreshes.find_closed_stacks,
     login_risks.find_changed_passwords,
     password_risks.find_outdated_data,
     left_variables.find_inherited,

@@ -423,6 +423,16 @@ class Client:
         request = api.UpdateRequest(kind="service", id=job.id, schedule_paused=False)
         return cast("Service", unbox(await self._send_write(methods.UPDATE, request)))
 
+    async def open_stack(self, stack: str) -> api.SwitchStackResponse:
+        """Let a copy act on the world with its original's data. This needs the operator role for both stacks."""
+        return await self._stub.unary(methods.SWITCH_STACK, api.SwitchStackRequest(stack=stack, is_open=True))
+
+    async def close_stack(self, stack: str, original: str = "") -> api.SwitchStackResponse:
+        """Close a copy. Raises Invalid if the stack is not known as one, unless you name its `original`."""
+        return await self._stub.unary(
+            methods.SWITCH_STACK, api.SwitchStackRequest(stack=stack, original=original)
+        )
+
     async def hold_replica(self, task: Task) -> Service:
         """Stop the replica that a task belongs to, until it is released, deployed or updated."""
         request = api.UpdateRequest(kind="service", id=task.service_id, hold_task=task.id)

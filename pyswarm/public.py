@@ -71,6 +71,8 @@ CLIENT_METHODS: Mapping[str, str] = {
     "remove": "Remove an object",
     "deploy": "Create or update a stack in one transaction",
     "remove_stack": "Remove a stack",
+    "open_stack": "Let a closed copy act on the world",
+    "close_stack": "Close it again",
     "variables": "Get a stack's stored variables",
     "change_variables": "Set or remove them",
     "pass_variables": "Store another stack's values of some",

@@ -48,6 +48,7 @@ ENTRIES = {
         "cli.releases.restore_points:backups", "List the times that a stack can be restored to."
     ),
     "cancel": Entry("cli.releases.cancel:cancel", "Cancel the deploy that is in progress."),
+    "close": Entry("cli.releases.closing:close_stack", "Keep a copy from acting on the world."),
     "config": Entry(
         "cli.releases.deploy:config", "Output the final config file, after merges and interpolations."
     ),
@@ -70,6 +71,9 @@ ENTRIES = {
     "logs": Entry("cli.releases.logs:stack_logs", "Fetch the logs of a stack's services."),
     "maintenance": Entry(
         "cli.releases.maintenance:maintenance", "Show visitors a maintenance page instead of a stack's sites."
+    ),
+    "open": Entry(
+        "cli.releases.closing:open_stack", "Let a closed copy act on the world with its original's data."
     ),
     "plan": Entry("cli.releases.deploy:plan", "Show what a deploy would change, without changing anything."),
     "restart": Entry("cli.releases.restart:restart", "Restart a stack's services with a rolling update."),

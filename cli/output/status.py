@@ -82,7 +82,7 @@ def cluster_screen(overview: Overview, now: float) -> str:
         _job_table({service.name: service for service in (*members, *overview.services)}, now),
         [] if stack_rows or service_rows else [empty],
         *(_problem(problem, ()) for problem in dict.fromkeys(problems)),
-        *(maintenance_notice(each) for stack in overview.stacks for each in (stack, *stack.previews)),
+        *(stack_notices(each) for stack in overview.stacks for each in (stack, *stack.previews)),
         *(deploy_warnings(stack.name, stack.warnings) for stack in overview.stacks),
         *(waiting_branches(stack) for stack in overview.stacks),
     )
@@ -109,7 +109,7 @@ def stack_screen(stack: StackSummary, now: float, logs: Mapping[str, Sequence[st
             *_preview(stack, now),
             *_revision(stack, now),
         ],
-        maintenance_notice(stack),
+        stack_notices(stack),
         _table(("URL", "SERVICE"), addresses),
         _table(("SERVICE", "STATE", "NODES", "IMAGE"), services),
         _job_table({service.short_name: service for service in stack.services}, now),
@@ -144,8 +144,10 @@ def preview_problems(previews: Sequence[StackSummary]) -> list[Iterator[str]]:
     return [_problem(problem, ()) for stack in previews for problem in _root_problems(stack)[:1]]
 
 
-def maintenance_notice(stack: StackSummary) -> list[str]:
-    return [paragraph(f"{stack.name}: {stack.maintenance}", rest="  ")] if stack.maintenance else []
+def stack_notices(stack: StackSummary) -> list[str]:
+    return [
+        paragraph(f"{stack.name}: {text}", rest="  ") for text in (stack.closed, stack.maintenance) if text
+    ]
 
 
 def deploy_warnings(stack: str, warnings: Iterable[str]) -> list[str]:

@@ -69,6 +69,8 @@ class Access:
     """The Unix time at which the session expires, or 0 for never."""
     takes_free_names: bool = field(default=False, kw_only=True)
     """Whether a stack's objects may have names without its prefix, although the roles cover only certain stacks."""
+    withheld: frozenset[str] = field(default=frozenset(), kw_only=True)
+    """The closed stacks for which the user has a role, but none for their original. She may not read their data."""
 
     @property
     def everything(self) -> bool:
@@ -100,6 +102,18 @@ class Access:
         if self.grants is None or isinstance(obj, (Node, Cluster)) or self.may("viewer", stack_of(obj)):
             return True
         return any(_shared_with(obj, stack) for stack in self.stacks("viewer"))
+
+    def sees_output(self, obj: Object) -> bool:
+        """Return whether the user may read what a service or task prints."""
+        return self.sees(obj) and stack_of(obj) not in self.withheld
+
+    def authorize_data(self, stack: str) -> None:
+        """Raise PermissionDenied if the stack's data is withheld. The caller checks the role for the stack itself."""
+        if stack in self.withheld:
+            raise PermissionDenied(
+                f"{self.name} may not read the data or logs of stack {stack}, which is a closed copy: this requires a "
+                f"role for its original, until an operator of both runs `pyswarm stack open {stack}`"
+            )
 
     def may_use(self, obj: Object, stack: str) -> bool:
         """Return whether the user may use the object (a network, volume, secret or config) in a service of this
@@ -491,7 +505,12 @@ def _access_of_user(view: View, user: User, until: float = 0.0) -> Access:
     grants = (
         None if any(grant.role == "admin" for grant in user.grants) else _with_previews(view, user.grants)
     )
-    return Access(name=user.name, user_id=user.identity, grants=grants, until=until)
+    access = Access(name=user.name, user_id=user.identity, grants=grants, until=until)
+    settings = {stack: view.stack(stack).copy_setting for stack in access.stacks("viewer")}
+    withheld = (
+        s for s, copy in settings.items() if copy.is_closed and not access.may("viewer", copy.original)
+    )
+    return replace(access, withheld=frozenset(withheld))
 
 
 def _with_previews(view: View, grants: tuple[Grant, ...]) -> tuple[Grant, ...]:

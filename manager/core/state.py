@@ -47,6 +47,7 @@ from pyswarm.objects.volume_operations import Copy, Restore
 from pyswarm.plumbing.clock import IdSource
 from pyswarm.rules.backups.reference import BackupReference
 from pyswarm.rules.backups.rehearsal import is_rehearsal
+from pyswarm.rules.backups.series import same_writer
 from pyswarm.rules.domains.syntax import wildcard_for
 from pyswarm.rules.tasks.states import live, slot_key
 from pyswarm.specs import ClusterSpec, FileReference, TaskSpec, base_name, domain_secrets
@@ -565,9 +566,9 @@ class StackView:
     def closure(self) -> Closure | None:
         """Why the stack is closed, or None if it is open. The name "" stands for the services outside stacks."""
         setting, cluster = self.copy_setting, self._view.cluster
-        if setting.original and not setting.is_open:
+        if setting.is_closed:
             return Closure(original=setting.original)
-        if cluster and is_rehearsal(cluster) and setting.opened_in != cluster.series:
+        if cluster and is_rehearsal(cluster) and not same_writer(setting.opened_in, cluster.series):
             return Closure(original=self.name, is_restored=True)
         return None
 

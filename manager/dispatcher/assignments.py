@@ -227,6 +227,7 @@ def same_for_agent(one: Task, other: Task) -> bool:
         and one.trial == other.trial
         and one.raised_grace_period == other.raised_grace_period
         and one.reserved_names == other.reserved_names
+        and one.closure == other.closure
     )
 
 

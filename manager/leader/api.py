@@ -29,6 +29,7 @@ from manager.releases.handlers.release_logs import ReleaseLogService
 from manager.releases.handlers.revisions import RevisionService
 from manager.releases.restores.handlers import RestoreService
 from manager.releases.restores.refresh_handlers import RefreshService
+from manager.stacks.closing_requests import ClosingService
 from manager.stacks.maintenance_requests import MaintenanceService
 from manager.stacks.stack_keys import StackKeyService
 from manager.stacks.variables import VariableService
@@ -176,6 +177,7 @@ def control_handlers(parts: LeaderParts) -> Handlers:
         bind(
             methods.MAINTENANCE, MaintenanceService(controller, permissions, dispatcher.proxies).maintenance
         ),
+        bind(methods.SWITCH_STACK, ClosingService(controller, permissions).switch),
         bind(methods.CONFIRM_ROUTES, drains.confirm_routes),
         bind(methods.NODE_IMAGES, drains.node_images),
         bind(methods.DNS, dns.status),

@@ -37,6 +37,7 @@ from manager.services.autoscale import Autoscaler, Meter, TaskUse
 from manager.services.modes.cron import CronOrchestrator
 from manager.services.reconciler import ServiceOrchestrator
 from manager.services.rollouts.canary import CanaryReconciler
+from manager.stacks.closed_tasks import ClosureMarker
 from manager.tasks.reaper import TaskReaper
 from manager.tasks.reserved_names import NameReserver
 from manager.tasks.serving.reconciler import ServingReconciler
@@ -72,6 +73,7 @@ def reconcilers(
         LeaderSteps(),
         ReplacedPoints(),
         DueCommands(),
+        ClosureMarker(),
         GroupSettings(),
         VolumeFailover(),
         ConstraintEnforcer(),

@@ -33,6 +33,7 @@ from pyswarm.objects import (
     TaskState,
 )
 from pyswarm.rules.containers.templating import task_context
+from pyswarm.rules.stacks.closure import closed_group
 from pyswarm.rules.tasks import readiness, startup
 from pyswarm.rules.tasks.constraints import node_matches
 from pyswarm.rules.tasks.states import holds_resources, running, wanted
@@ -91,6 +92,7 @@ def member_of(view: View, task: Task, network_id: str) -> Member | None:
         stack="" if task.service_id else project_of(task),
         fallback=_is_fallback(task) and not down and not ingress,
         awaits_ports=readiness.awaits_ports(task) and not down and not ingress,
+        closed_group=closed_group(task),
     )
 
 

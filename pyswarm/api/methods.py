@@ -89,7 +89,13 @@ from pyswarm.api.notifications import AddChannelRequest, ChannelRequest, Channel
 from pyswarm.api.paths import PathsRequest, PathsResponse
 from pyswarm.api.previews import AllowInPreviewsRequest, PreviewRequest, PreviewsResponse
 from pyswarm.api.reboots import RebootNodesRequest
-from pyswarm.api.refreshes import CopyVolumesRequest, PlanRefreshRequest, RefreshPlan
+from pyswarm.api.refreshes import (
+    CopyVolumesRequest,
+    PlanRefreshRequest,
+    RefreshPlan,
+    SwitchStackRequest,
+    SwitchStackResponse,
+)
 from pyswarm.api.releases import (
     AbandonDeployRequest,
     CancelReleaseRequest,
@@ -396,6 +402,7 @@ RENEW_CERTIFICATE = _once(
     "RenewCertificate", RenewCertificateRequest, Empty, "operator", leaves=work.certificate_renewal
 )
 MAINTENANCE = _once("Maintenance", MaintenanceRequest, MaintenanceResponse, "operator", leaves=work.nothing)
+SWITCH_STACK = _once("SwitchStack", SwitchStackRequest, SwitchStackResponse, "operator", leaves=work.nothing)
 CONFIRM_ROUTES = _repeatable("ConfirmRoutes", Empty, ConfirmRoutesResponse, "admin")
 NODE_IMAGES = _repeatable("NodeImages", NodeImagesRequest, HeldImagesResponse, "admin")
 DNS = _repeatable("Dns", Empty, DnsResponse, "viewer")

@@ -4,7 +4,7 @@ from dataclasses import field
 from typing import Literal
 
 from pyswarm.api.restores import RestoredVolume, RestorePlan
-from pyswarm.objects import MountContent, PlanBasis
+from pyswarm.objects import Closure, MountContent, PlanBasis
 from pyswarm.plumbing.message import Message, dataclass
 from pyswarm.specs import StrMap
 
@@ -71,11 +71,32 @@ class RefreshPlan(Message):
     scrubbing: tuple[str, ...] = ()
     """Those that have a `scrub` command."""
     jobs: tuple[str, ...] = ()
-    """Those that have a schedule, which is paused."""
+    """Those that have a schedule, which is paused if the stack `is_closed`."""
     warnings: tuple[str, ...] = ()
     basis: PlanBasis | None = None
     is_selective: bool = False
     """Whether it follows an `only` or `excluded` of the request, which 0.10.0 ignores."""
+    running: tuple[str, ...] = ()
+    """The names of the services that will run on the copied data."""
+    is_closed: bool = False
+    """Whether the stack will be closed."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SwitchStackRequest(Message):
+    """Opens or closes a stack."""
+
+    stack: str
+    is_open: bool = False
+    original: str = ""
+    """The stack whose data it has, if it got that in a way that the leader could not see."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SwitchStackResponse(Message):
+    closure: Closure | None = None
+    absent: tuple[str, ...] = ()
+    """The host names of the unreachable nodes that may still run its tasks as before."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -58,6 +58,12 @@ class CopySetting(Message):
     is_open: bool = False
     opened_in: str = ""
     """The `Cluster.series` in which it was opened. A restored cluster has a new one, so it opens its stacks anew."""
+    is_left: bool = False
+    """Whether its stack has been removed. It still guards the data that is left."""
+
+    @property
+    def is_closed(self) -> bool:
+        return bool(self.original) and not self.is_open
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -92,6 +98,8 @@ class StackOrder(Message):
     last_images: tuple[str, ...] = ()
     """The images that the stack had when it was last removed."""
     copy: CopySetting = field(default_factory=CopySetting)
+    former_copy: CopySetting | None = None
+    """The setting of a removed stack whose successor has begun without its data. It returns with that data."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -87,7 +87,7 @@ class JobStatus(Message):
     paused_at: float = 0.0
     """When a user paused the schedule; 0 if it is not paused. It is not in the spec, so that deploys keep it."""
     rehearsed_since: float = 0.0
-    """When a rehearsal paused the schedule; 0 in a cluster that is none, or has taken over."""
+    """When the closing of its stack paused the schedule; 0 while that is open."""
 
     @property
     def paused_since(self) -> float:

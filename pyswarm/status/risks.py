@@ -46,6 +46,7 @@ class RiskCode(StrEnum):
     WRITES_LOST = "writes-lost"
     MIGRATION_WITHOUT_CHECKPOINT = "migration-without-checkpoint"
     DATA_REPLACED = "data-replaced"
+    STACK_CLOSED = "stack-closed"
     FILES_OLDER_THAN_DATABASE = "files-older-than-database"
     LAST_NODE_DRAINED = "last-node-drained"
     DEPENDENCY_STRANDED = "dependency-stranded"
@@ -144,6 +145,7 @@ VERDICTS: Mapping[str, Verdict] = {
     RiskCode.DATA_REPLACED: Verdict.WARN,
     RiskCode.DATA_HAS_OTHER_PASSWORD: Verdict.WARN,
     # Work pauses or fails, and the data stays.
+    RiskCode.STACK_CLOSED: Verdict.WARN,
     RiskCode.LAST_NODE_DRAINED: Verdict.WARN,
     RiskCode.SERVICE_STRANDED: Verdict.WARN,
     RiskCode.DEPENDENCY_STRANDED: Verdict.WARN,

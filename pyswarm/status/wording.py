@@ -299,6 +299,7 @@ TEXT: dict[str, Template] = {
     Code.MISSING_WIREGUARD: "without WireGuard to encrypt its traffic (packages wireguard-tools, wireguard-go)",
     Code.MISSING_DEVICE: "without {device}",
     Code.MISSING_DOCKER_SOCKET: "without Docker's socket (managers have it, and workers labelled {label}=true)",
+    Code.NODE_CANNOT_CLOSE: "too old to run a closed stack (upgrade it, or run `{opening}`)",
     Code.VOLUME_ELSEWHERE: "not holding the volume {volume}",
     Code.VOLUME_BUSY: "still using the volume {volume} for a removed task",
     Code.PATH_ELSEWHERE: "without the data in {source}",
@@ -316,6 +317,7 @@ TEXT: dict[str, Template] = {
     # Tasks that have not started.
     Code.NO_SUITABLE_NODE: _no_suitable_node,  # Docker
     Code.ALLOCATION_FAILED: "{detail}",
+    Code.CANNOT_BE_CLOSED: "its stack is closed, and {option} would let it out: remove that, or run `{opening}`",
     Code.WAITING_FOR_CLUSTER_RESTORE: "waiting for `pyswarm restore` to load its images and volumes",
     Code.WAITING_FOR_VOLUME_NODE: _with(
         "waiting for node {node}, which holds the volume {volume}: {cause}", "copy", "; copy on {copy}"

@@ -80,7 +80,7 @@ def refresh_from_now(shop: Site, staging: Site) -> None:
 
     output = staging.succeed(*REFRESH, *ACCEPT)
     assert "staging_staging-only  stays as it is" in output and "is not copied" in output
-    assert "`pyswarm service resume staging_mail`" in output
+    assert "`pyswarm stack open staging`" in " ".join(output.split())
     assert staging.state() == shop.state() == ("a", "a")
     assert staging.shell("cat /tmp/seen", service="app") == "a|migrated"
     assert staging.admits("worker", "own")

@@ -10,7 +10,7 @@ from manager.core.state import View
 from manager.data.replacements import deliveries
 from manager.data.replacements.basis import read_basis, require_unchanged
 from manager.data.replacements.partners import assign_owners
-from manager.data.replacements.refreshes import describe_scrub, hold_for_migration, pause_jobs, repeat_steps
+from manager.data.replacements.refreshes import describe_scrub, hold_for_migration, repeat_steps
 from manager.data.replacements.states import (
     abandoned,
     is_intact,
@@ -237,7 +237,6 @@ def _commit(
     begin_replaced_point(tx.view, tx.put, replaced, plain(request.cause)[:_MAX_CAUSE], tx.now)
     if replacement.source_stack:
         close_as_copy(tx, replacement.stack, replacement.source_stack)
-        pause_jobs(tx, replacement.stack)
         hold_for_migration(tx, replacement.stack)
         replacement = replace(replacement, scrub=describe_scrub(tx.view, replacement.stack))
         replacement = replace(replacement, paused=(*replacement.paused, *repeat_steps(tx, replacement.stack)))

@@ -6,6 +6,7 @@ from manager.core.planner import Transaction
 from manager.data.replacements import swaps
 from manager.data.requests import changes
 from manager.data.requests.copy_requests import copy_volume, recreate
+from manager.stacks.closing import close_if_foreign
 from pyswarm.api import (
     UpdateRequest,
 )
@@ -17,7 +18,9 @@ from pyswarm.rules.volumes.kept_data import is_kept
 
 def stage_update(tx: Transaction, volume: Volume, request: UpdateRequest, access: Access) -> Volume:
     if request.copy_to:
-        return copy_volume(tx, volume, request.copy_to, access.sees, only=request.only)
+        target = copy_volume(tx, volume, request.copy_to, access.sees, only=request.only)
+        close_if_foreign(tx, volume, target)
+        return target
     if request.back_up:
         return changes.request_backup(
             tx,
@@ -55,6 +58,7 @@ def _is_target(tx: Transaction, volume: Volume, node: str) -> bool:
 def _restore(tx: Transaction, volume: Volume, request: UpdateRequest, access: Access) -> Volume:
     if source := BackupReference.parse(request.snapshot).volume:
         access.authorize_backups(tx.view, source)
+        close_if_foreign(tx, tx.view.by_name(Volume, source), volume)
     return changes.restore_volume(
         tx,
         volume,

@@ -16,7 +16,7 @@ from manager.data.restore_points.removal import return_per_node_data
 from manager.data.risks.data_dependencies import find_dependencies
 from manager.releases import removals, rollbacks
 from manager.releases.git.sources import pause_after_rollback
-from manager.stacks import variables
+from manager.stacks import closing, variables
 from pyswarm.api import DeployResponse, RestoredCode, RevisionContent
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.objects import SLOT_OF_LABEL, Config, Meta, RestorePoint, Secret, StackDefinition, Volume
@@ -54,6 +54,8 @@ def restore(tx: Transaction, factory: ObjectFactory, code: RestoredCode, access:
             return_per_node_data(tx, stack, name, removal.at)
     adopt_restore_points(tx, stack, definition.removed_at)
     response = rollbacks.restore(tx, factory, definition.revision, code, access)
+    if definition.removed_at:
+        closing.return_former_setting(tx, stack)
     return pause_after_rollback(tx, stack, response) if undoes_release else response
 
 

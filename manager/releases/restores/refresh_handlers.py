@@ -133,4 +133,7 @@ def _find_pair(view: View, access: Access, source_name: str, scratch_name: str) 
         raise NoSuchObject("volume", source_name)
     if not access.everything:
         directories.refuse(access.name, [source_name, scratch_name])
-    return _Pair(source, find_scratch(view, access, scratch_name))
+    scratch = find_scratch(view, access, scratch_name)
+    if stack_of(scratch) != stack_of(source):
+        access.authorize_data(stack_of(source))
+    return _Pair(source, scratch)

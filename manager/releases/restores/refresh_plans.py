@@ -16,6 +16,7 @@ from manager.mounts import replica_volumes
 from manager.releases.contents import services_of
 from manager.releases.restores.data_plans import resolve_names
 from manager.tasks.unscrubbed import is_database_server, opens_node_ports
+from manager.stacks.closing import setting_as_copy
 from pyswarm.api import (
     CopiedDatabase,
     RefreshedVolume,
@@ -107,6 +108,8 @@ def plan_refresh(
         scrubbing=scrubbing,
         is_selective=bool(only or excluded),
         jobs=tuple(s.spec.name for s in view.stack(stack).members(Service) if s.spec.cron),
+        running=tuple(s.spec.name for s in services if not (is_job(s) or s.spec.stopped)),
+        is_closed=setting_as_copy(view, stack, source).is_closed or view.stack(stack).closure is not None,
     )
 
 

@@ -138,6 +138,7 @@ _LASTING_REFUSALS = (
     Code.MISSING_WIREGUARD,
     Code.MISSING_DEVICE,
     Code.MISSING_DOCKER_SOCKET,
+    Code.NODE_CANNOT_CLOSE,
 )
 """What a node lacks until an administrator acts. The scheduler checks these only on nodes that meet the constraints."""
 
@@ -147,6 +148,8 @@ def never_fits_pinned_node(task: Task) -> bool:
     error = task.status.reason
     if error is None or not fits_nowhere(task):
         return False
+    if error.code == Code.CANNOT_BE_CLOSED:
+        return True
     elsewhere = (Code.CONSTRAINT_UNMET,) if error.code == Code.WAITING_FOR_VOLUME_NODE else ()
     return any(cause.code in (*_LASTING_REFUSALS, *elsewhere) for cause in error.causes)
 

@@ -22,6 +22,7 @@ _LINES = """
     stack backups shop
     stack backups shop --format json
     stack cancel -d shop
+    stack close shop--x --from shop
     stack config
     stack deploy-log mill
     stack diff shop
@@ -48,6 +49,7 @@ _LINES = """
     stack ls
     stack maintenance off shop
     stack maintenance on shop
+    stack open shop
     stack plan
     stack plan --reveal
     stack ps shop

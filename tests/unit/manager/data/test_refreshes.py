@@ -7,6 +7,7 @@ import pytest
 from manager.data.replacements.refreshes import DATABASE_WAIT
 from manager.data.replacements.requests import Subject, stage_replacement
 from manager.services.desired import create_service
+from manager.stacks.closing import switch
 from pyswarm.api import LEASE, ReplacementRequest
 from pyswarm.identity.one_off import one_off
 from pyswarm.objects import DatabaseFiles, MountContent, Volume
@@ -71,7 +72,9 @@ def test_the_commit_ends_the_current_run_and_pauses_the_schedule(stage):
     assert list_running(stage) == {"db", "web"}
     assert stage.view.service_named("mail").job_status.failure is None
 
-    stage.do("resume mail")
+    stage._change(lambda tx: switch(tx, "staging", is_open=True))
+    stage.tick(1)
+    assert "mail" not in list_running(stage), "no run is caught up"
     stage.tick(3600)
     assert "mail" in list_running(stage)
 
