@@ -10,9 +10,8 @@ from manager.core.staged import Staged
 from manager.core.state import View
 from manager.tasks.slots import ServiceContext, create, group
 from pyswarm.errors import Invalid, NoSuchObject, PermissionDenied
-from pyswarm.objects import DueScrub
 from pyswarm.identity.stack_names import stack_of
-from pyswarm.objects import Closure, Reason, Service, StackOrder, Volume
+from pyswarm.objects import Closure, DueScrub, Reason, Service, StackOrder, Volume
 from pyswarm.plumbing.grouping import group_by
 from pyswarm.rules.data.mounts import database_sources
 from pyswarm.rules.services.steps import find_steps

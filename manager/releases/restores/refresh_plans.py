@@ -15,8 +15,8 @@ from manager.data.volumes.copies import list_writers
 from manager.mounts import replica_volumes
 from manager.releases.contents import services_of
 from manager.releases.restores.data_plans import resolve_names
-from manager.tasks.unscrubbed import is_database_server, opens_node_ports
 from manager.stacks.closing import setting_as_copy
+from manager.tasks.unscrubbed import is_database_server, opens_node_ports
 from pyswarm.api import (
     CopiedDatabase,
     RefreshedVolume,

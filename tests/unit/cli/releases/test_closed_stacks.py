@@ -151,7 +151,9 @@ def test_a_task_that_would_escape_waits_for_the_opening_without_an_alarm(swarm, 
     swarm("stack", "open", "staging")
     deploy(swarm, project, "staging", **setting)
     swarm("stack", "close", "staging")
-    swarm.wait_for(lambda view: any("`pyswarm stack open staging`" in task.status.err for task in tasks(view)) or None)
+    swarm.wait_for(
+        lambda view: any("`pyswarm stack open staging`" in task.status.err for task in tasks(view)) or None
+    )
     alarms = swarm.objects(lambda view: problems.find(view, {}, tasks(view)[0].meta.created_at + 3600))
     assert not [
         a for a in alarms.values() if a.notice and (a.notice.topic, a.notice.stack) == ("service", "staging")
@@ -168,7 +170,9 @@ def test_it_does_not_run_on_a_node_that_would_ignore_the_setting(swarm):
     swarm("stack", "open", "staging")
     swarm._call(downgrade)
     swarm("stack", "close", "staging")
-    swarm.wait_for(lambda view: any("`pyswarm stack open staging`" in task.status.err for task in tasks(view)) or None)
+    swarm.wait_for(
+        lambda view: any("`pyswarm stack open staging`" in task.status.err for task in tasks(view)) or None
+    )
 
 
 def test_a_restored_cluster_opens_one_stack_alone_and_at_the_takeover_those_that_were_open(swarm, project):
