@@ -16,28 +16,31 @@ from pyswarm.errors import PermissionDenied
 from pyswarm.objects import Closure, Grant, User, Volume
 from pyswarm.rules.tasks.states import live, running
 from pyswarm.transport.rpc import Peer
-from tests.unit.stack_releases import write
+from tests.unit.previews import running_with_domains
+from tests.unit.stack_releases import service, write
 
 CLOSED = Closure(original="shop")
 ROLES = {"both": ("shop", "staging"), "dev": ("staging", "mine"), "boss": ("shop",)}
 
 
 def deploy(swarm, project, stack, **web):
-    service = {
-        "image": "web:1",
-        "volumes": ["data:/data"],
-        "x-pyswarm": {"domains": [f"{stack}.test"]},
-        **web,
-    }
-    nightly = {"image": "web:1", "x-pyswarm": {"schedule": "0 3 * * *"}}
-    write(project, {"web": service, "nightly": nightly}, volumes={"data": {}})
+    site = service(volumes=["data:/data"], **{"x-pyswarm": {"domains": [f"{stack}.test"]}}, **web)
+    nightly = {"image": site["image"], "x-pyswarm": {"schedule": "0 3 * * *"}}
+    write(project, {"web": site, "nightly": nightly}, volumes={"data": {}})
     result = swarm("stack", "deploy", "-d", stack)
     swarm.wait_for(lambda view: any(running(task) for task in tasks(view, f"{stack}_web")) or None)
     return result
 
 
 @pytest.fixture
-def swarm(swarm, project):
+def manager(tmp_path):
+    with running_with_domains(tmp_path / "run") as manager:
+        yield manager
+
+
+@pytest.fixture
+def swarm(manager, project):
+    swarm = manager
     for stack in ("shop", "staging"):
         deploy(swarm, project, stack)
     users = tuple(
@@ -67,14 +70,14 @@ def flat(result):
 
 def test_it_lasts_through_deploys_and_status_says_how_to_open_it(swarm, project):
     assert "`pyswarm stack open staging`" in flat(deploy(swarm, project, "staging", environment={"A": "1"}))
-    assert swarm.objects(lambda view: [task.closure for task in tasks(view)]) == [CLOSED]
+    assert swarm.objects(lambda view: {task.closure for task in tasks(view)}) == {CLOSED}
     for command in (("status",), ("status", "staging"), ("why", "staging"), ("why", "staging_web")):
         assert "To open it, run `pyswarm stack open staging`" in flat(swarm(*command, code=None))
     assert "stack open staging" in swarm("service", "resume", "staging_nightly", code=1).stderr
     assert "--from" in swarm("stack", "close", "shop", code=1).stderr
 
     swarm("stack", "open", "staging")
-    assert swarm.objects(lambda view: [task.closure for task in tasks(view)]) == [None]
+    assert swarm.objects(lambda view: {task.closure for task in tasks(view)}) == {None}
     assert not swarm.objects(lambda view: view.service_named("staging_nightly").schedule_paused)
     swarm._call(lambda tx: closing.close_as_copy(tx, "staging", "shop"))
     assert closure(swarm) is None, "a later refresh leaves it open"
@@ -126,6 +129,8 @@ def test_an_operator_of_the_copy_alone_can_neither_open_it_nor_give_it_another_o
 
 def test_a_copied_volume_closes_its_new_stack_but_never_the_original(swarm, project):
     deploy(swarm, project, "mine")
+    swarm("service", "rm", "staging_web")
+    swarm.wait_for(lambda view: view.service_named("staging_web") is None or None)
     assert "pyswarm stack open mine" in flat(swarm("volume", "copy", "-d", "staging_data", "mine_data"))
     assert closure(swarm, "mine") == CLOSED
     swarm._call(
@@ -140,7 +145,7 @@ def test_a_copied_volume_closes_its_new_stack_but_never_the_original(swarm, proj
 def test_a_new_stack_of_its_name_is_closed_only_if_it_has_the_data(swarm, project, flags, expected):
     swarm("stack", "rm", "--detach=false", *flags, "staging")
     assert closure(swarm) == CLOSED, "its restore points stay guarded"
-    deploy(swarm, project, "staging")
+    swarm("stack", "deploy", "-d", "staging")
     assert closure(swarm) == expected
     swarm._call(lambda tx: closing.return_former_setting(tx, "staging"))
     assert closure(swarm) == CLOSED
