@@ -33,8 +33,7 @@ lazy from cli.commands.service import show_tasks
 lazy from cli.output import rows
 lazy from cli.output.status import service_columns, stack_columns
 lazy from cli.parsing import values
-lazy from cli.releases.preview import wait_for_data
-lazy from cli.removal import fetch_kept, reporting_kills, show_kept
+lazy from cli.removal import fetch_kept, reporting_kills, show_kept, wait_for_data
 lazy from cli.summaries import fetch_services, fetch_summaries
 lazy from pyswarm.client import Client
 lazy from pyswarm.docker.gotemplate import Struct

@@ -1,10 +1,10 @@
 """Starts a temporary copy of a stack beside it: `plan_copy` says how, and `copy_stack` does that."""
 
-from contextlib import suppress
+from contextlib import aclosing, suppress
 from dataclasses import replace
 
-from pyswarm.api import ALL_RISKS, CopyPlan, CopyStackRequest, PlanRefreshRequest
-from pyswarm.errors import PyswarmError, reworded
+from pyswarm.api import ALL_RISKS, CopyPlan, CopyStackRequest, DownloadRequest, PlanRefreshRequest
+from pyswarm.errors import Invalid, PyswarmError, reworded
 from pyswarm.operations.backups.refresh import plan_refresh, refresh_stack
 from pyswarm.operations.databases.tools import find_database
 from pyswarm.operations.events import ignore
@@ -28,6 +28,8 @@ async def copy_stack(
     The copy then stays until it expires, so that its logs can be read. Any other error removes it."""
     request = replace(request, code=plan.code)
     name = request.stack
+    if plan.past:
+        await _download_images(client, request, plan, on_event)
     created = await client.copy_stack(replace(request, action="create"))
     try:
         await fill_copy(client, request, created, on_event)
@@ -71,6 +73,17 @@ async def fill_copy(client: Client, request: CopyStackRequest, created: CopyPlan
 async def keep_copy(client: Client, stack: str) -> None:
     """End a temporary copy's expiry."""
     await client.copy_stack(CopyStackRequest(stack=stack, action="keep"))
+
+
+async def _download_images(
+    client: Client, request: CopyStackRequest, plan: CopyPlan, on_event: OnEvent
+) -> None:
+    """Bring back the images of that time which only the backups have."""
+    on_event(StepBegun(Step.CHECKING))
+    with suppress(*([Invalid] if request.only else [])):  # a lost image may be that of another service
+        async with aclosing(client.download(DownloadRequest(code=plan.code))) as reports:
+            async for _ in reports:
+                pass
 
 
 async def _await_revision(client: Client, deployed: CopyPlan) -> None:
