@@ -106,7 +106,7 @@ def plan_deploy(
         s for s in contents.services_of(view, copy.of) if s.spec.name in names and is_database_server(view, s)
     ]
     if request.action != "start":
-        services = _hold_apps(services, [conversion.rename(server.spec.name) for server in servers])
+        services = _hold_apps(services, [conversion.convert_name(server.spec.name) for server in servers])
     deploy = DeployRequest(
         stack=copy.stack,
         services=tuple(services),
@@ -120,8 +120,10 @@ def plan_deploy(
     stored = (v for v in (*view.stack(copy.of).members(Volume), *list_external(view, copy.of)) if v.node_id)
     return deploy, CopyPlan(
         code=request.code,
-        services=tuple(map(conversion.rename, sorted(wanted))),
-        databases=tuple(conversion.rename(s.spec.name) for s in servers if dumpable(contents_of_service(s))),
+        services=tuple(map(conversion.convert_name, sorted(wanted))),
+        databases=tuple(
+            conversion.convert_name(s.spec.name) for s in servers if dumpable(contents_of_service(s))
+        ),
         scrubbing=tuple(spec.name for spec in services if spec.scrub),
         left_out=tuple(dict.fromkeys(conversion.left_out)),
         withheld_variables=tuple(sorted(values.filter.withheld)),
@@ -180,7 +182,7 @@ class _Values:
             converted = self.filter.convert_file(text)
         if converted is None or (isinstance(file, Secret) and converted != text):
             self.withheld_files.add(permission(file))
-        name, labels = self._conversion.rename(base_name(file.spec)), self._conversion.relabel({})
+        name, labels = self._conversion.convert_name(base_name(file.spec)), self._conversion.relabel({})
         data = (converted or "\n").encode(errors="surrogateescape")
         if isinstance(file, Secret):
             self.secrets[name] = SecretSpec(

@@ -65,7 +65,7 @@ class Conversion:
     volumes: dict[str, VolumeSpec] = field(default_factory=dict[str, VolumeSpec])
     left_out: list[str] = field(default_factory=list[str])
 
-    def rename(self, name: str) -> str:
+    def convert_name(self, name: str) -> str:
         return member_name(self.copy.stack, member_key(self.copy.of, name))
 
     def relabel(self, labels: Mapping[str, str]) -> dict[str, str]:
@@ -105,17 +105,19 @@ class Conversion:
             labels=self.relabel(container.labels) | OPT_OUT_LABELS,
             mounts=tuple(self._convert_mounts(spec)),
             volume_sources=tuple(
-                replace(s, service=self.rename(s.service)) for s in container.volume_sources
+                replace(s, service=self.convert_name(s.service)) for s in container.volume_sources
             ),
-            shared_with=tuple(map(self.rename, container.shared_with)),
+            shared_with=tuple(map(self.convert_name, container.shared_with)),
         )
         networks = tuple(self._convert_network(spec.name, network) for network in spec.task.networks)
         spec = replace(
             spec,
-            name=self.rename(spec.name),
+            name=self.convert_name(spec.name),
             labels=self.relabel(spec.labels) | OPT_OUT_LABELS,
             task=replace(spec.task, networks=networks, log_driver=None),
-            depends_on=tuple(replace(other, service=self.rename(other.service)) for other in spec.depends_on),
+            depends_on=tuple(
+                replace(other, service=self.convert_name(other.service)) for other in spec.depends_on
+            ),
             domains=tuple(self._convert_routes(spec)),
             asked="",
             maintenance_page="",
@@ -125,7 +127,7 @@ class Conversion:
     def _convert_network(self, service: str, attachment: NetworkAttachmentSpec) -> NetworkAttachmentSpec:
         """Return an attachment to a network of the copy, on which the original's names lead to the copy."""
         declared = next((n for n in self.content.networks if n.name == attachment.target), NetworkSpec())
-        name = self.rename(attachment.target)
+        name = self.convert_name(attachment.target)
         self.networks[name] = NetworkSpec(
             name=name,
             labels=self.relabel(declared.labels),
@@ -139,14 +141,18 @@ class Conversion:
         written = written_paths(m for service in self.content.services for m in service.task.container.mounts)
         for mount in spec.task.container.mounts:
             if (path := written_path(replace(mount, read_only=False))) and path in written:
-                volume = self._add_volume(self.rename(f"dir-{sha256(path.encode()).hexdigest()[:8]}"), {})
+                volume = self._add_volume(
+                    self.convert_name(f"dir-{sha256(path.encode()).hexdigest()[:8]}"), {}
+                )
                 yield Mount(source=volume.name, target=mount.target, read_only=mount.read_only)
             elif mount.type not in privileges.MOUNTS:
                 key = member_key(self.copy.of, spec.name)
                 self.left_out.append(f"{key} lacks {mount.target}: a copy gets no access to its node")
             elif mount.type == "volume" and mount.source:
                 declared = next((v.labels for v in self.content.volumes if v.name == mount.source), {})
-                volume = self._add_volume(self.rename(mount.source), {**mount.volume_labels, **declared})
+                volume = self._add_volume(
+                    self.convert_name(mount.source), {**mount.volume_labels, **declared}
+                )
                 yield replace(mount, source=volume.name, volume_labels=volume.labels, volume_driver=None)
             else:
                 yield replace(mount, volume_labels=mount.volume_labels and self.relabel(mount.volume_labels))
