@@ -242,7 +242,7 @@ class Deployment:
         elif self.stack.reader is None or not self.stack.reader.is_local:
             return
         elif self.running:
-            if (await variables.deployed_sources(self.client, self.stack.name))[1].is_trimmed:
+            if any(revision.has_trimmed_sources for revision in await self.client.revisions(self.stack.name)):
                 self.stack = await asyncio.to_thread(local_values.trim, self.stack)
             return
         else:

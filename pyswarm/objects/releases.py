@@ -210,6 +210,8 @@ class StackRevision(Message):
     """Whether the revision needs no further notification: one about its outcome has been queued, or none is needed."""
     has_sources: bool = False
     """Whether the revision's content includes the Compose files that it was deployed from."""
+    has_trimmed_sources: bool = False
+    """`StackSources.is_trimmed`, which the stack's next deploy keeps up."""
     content: bytes = b""
     """The revision's `RevisionContent`, compressed and encrypted. Empty in every API response."""
     log: bytes = b""
