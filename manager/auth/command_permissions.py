@@ -158,7 +158,7 @@ def _routes(access: Access, view: View, arguments: Arguments) -> bool:
         return False
     services = (view.get(Service, str(route).partition("@")[0]) for route in cast("list[object]", routes))
     return access.may_in_any_stack("viewer") and all(
-        each is not None and access.sees(each) for each in services
+        each is not None and access.sees_output(each) for each in services
     )
 
 
