@@ -158,6 +158,7 @@ async def copy(call: Call) -> web.StreamResponse:
             at=parse_time(call.text("at"), call.clock.now(), zone),
             only=tuple(call.text("only").split()),
             excluded=tuple(call.text("except").split()),
+            skips_scrub=bool(call.text("no-scrub")),
         )
         plan = await plan_copy(call.client, request)
         goal = f"{name}, {copy_wording.describe_time(plan, zone)}"
@@ -167,8 +168,10 @@ async def copy(call: Call) -> web.StreamResponse:
         )
         await anext(aiter(socket))
         await _follow(call, socket, f"copying {original}", partial(copy_stack, call.client, request, plan))
-        notes = list(copy_wording.advise(plan, name))
-        await socket.send_json({"outcome": {"text": f"{name} is a copy of {original}", "notes": notes}})
+        advice = list(copy_wording.advise(plan, name))
+        await socket.send_json(
+            {"outcome": {"text": f"{name} is a copy of {original}", "notes": [], "advice": advice}}
+        )
     return socket.response
 
 
