@@ -7,8 +7,8 @@ from cli.lazy import GoCommand
 from cli.output.wrap import paragraph
 from cli.project import stack_argument
 from pyswarm.api import SwitchStackResponse
-from pyswarm.rules.stacks.closure import describe_closure
 from pyswarm.rules.stacks.names import check_name
+from pyswarm.rules.tasks.closure import describe_closure
 lazy from pyswarm.client import Client
 
 

@@ -12,7 +12,7 @@ from pyswarm.operations.backups.refresh import find_refresh_risks, plan_refresh,
 from pyswarm.operations.backups.restore_wording import describe_origin
 from pyswarm.plumbing.printable import plain
 from pyswarm.rules.backups.times import format_time
-from pyswarm.rules.stacks.closure import open_command
+from pyswarm.rules.tasks.closure import open_command
 lazy from pyswarm.client import Client
 
 _UNMATCHED: Mapping[UnmatchedCause, str] = {

@@ -31,13 +31,13 @@ from manager.nodes.eviction import ConstraintEnforcer
 from manager.nodes.rebalance import Rebalancer
 from manager.nodes.reboots import RebootSequencer
 from manager.releases.due_commands import DueCommands
+from manager.scheduler.closed_tasks import ClosureMarker
 from manager.scheduler.path_affinity import PathRecorder
 from manager.secrets.collector import VersionCollector
 from manager.services.autoscale import Autoscaler, Meter, TaskUse
 from manager.services.modes.cron import CronOrchestrator
 from manager.services.reconciler import ServiceOrchestrator
 from manager.services.rollouts.canary import CanaryReconciler
-from manager.stacks.closed_tasks import ClosureMarker
 from manager.tasks.reaper import TaskReaper
 from manager.tasks.reserved_names import NameReserver
 from manager.tasks.serving.reconciler import ServingReconciler

@@ -33,8 +33,8 @@ from pyswarm.objects import (
     TaskState,
 )
 from pyswarm.rules.containers.templating import task_context
-from pyswarm.rules.stacks.closure import closed_group
 from pyswarm.rules.tasks import readiness, startup
+from pyswarm.rules.tasks.closure import closed_group
 from pyswarm.rules.tasks.constraints import node_matches
 from pyswarm.rules.tasks.states import holds_resources, running, wanted
 

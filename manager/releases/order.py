@@ -5,10 +5,11 @@ dies blocks nobody."""
 
 from dataclasses import replace
 
+from manager.core import closing
 from manager.core.planner import Transaction
 from manager.core.state import View
 from manager.data.restore_points.recording import leave_restore_points
-from manager.stacks import closing, notes
+from manager.stacks import notes
 from pyswarm.api import DeployRequest, Release
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import DeployStart, Service, ServiceCount, StackOrder, StackRevision

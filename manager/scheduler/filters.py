@@ -12,9 +12,9 @@ from itertools import islice
 
 from manager.core.state import Changed, View
 from manager.mounts.volume_affinity import Homes, exclusive_volume
+from manager.scheduler.closed_tasks import can_close
 from manager.scheduler.path_affinity import required_nodes
 from manager.scheduler.usage import HostPort, Load, Usage, host_ports, volumes_of
-from manager.stacks.closed_tasks import can_close
 from pyswarm.errors import Invalid
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.identity.workloads import FOLLOWS_AVAILABILITY
@@ -22,7 +22,7 @@ from pyswarm.objects import Network, Node, NodeState, Reason, Service, Task, Tas
 from pyswarm.rules.containers import docker_socket
 from pyswarm.rules.containers.devices import is_name, kind_of, serves
 from pyswarm.rules.networks.data_path import needs_tunnel
-from pyswarm.rules.stacks.closure import open_command
+from pyswarm.rules.tasks.closure import open_command
 from pyswarm.rules.tasks.constraints import (
     Constraint,
     has_platform,

@@ -16,6 +16,7 @@ from dataclasses import replace
 from manager.core.state import Changed, Key, Plan, View
 from manager.mounts import one_offs
 from manager.mounts.volume_affinity import Homes, waiting_for_volume
+from manager.scheduler.closed_tasks import find_escape
 from manager.scheduler.filters import (
     Request,
     Static,
@@ -28,7 +29,6 @@ from manager.scheduler.filters import (
 from manager.scheduler.place import Placer, spread_descriptors
 from manager.scheduler.usage import Usage, is_waiting
 from manager.scheduler.volume_group import VolumeGroups
-from manager.stacks.closed_tasks import find_escape
 from pyswarm.objects import Cluster, Node, Reason, Service, Task, TaskState, Volume
 from pyswarm.rules.tasks.node_paths import only_node, recorded_nodes
 from pyswarm.rules.tasks.states import holds_resources, lost, running, wanted

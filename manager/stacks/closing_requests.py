@@ -3,9 +3,9 @@
 from dataclasses import dataclass
 
 from manager.auth.permissions import Permissions
+from manager.core import closing
 from manager.core.controller import Controller
 from manager.core.planner import Transaction
-from manager.stacks import closing
 from pyswarm.api import SwitchStackRequest, SwitchStackResponse
 from pyswarm.objects import Service
 from pyswarm.rules.tasks.states import holds_resources

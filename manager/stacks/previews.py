@@ -5,10 +5,10 @@ from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace
 
+from manager.core.closing import close_as_copy
 from manager.core.planner import Transaction
 from manager.core.state import View
 from manager.stacks import changes
-from manager.stacks.closing import close_as_copy
 from pyswarm.api import DeployResponse
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.identity.stack_names import member_name, preview_stack_name, stack_of

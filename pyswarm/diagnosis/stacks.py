@@ -27,8 +27,8 @@ from pyswarm.rules.services.replica_counts import count_tasks
 from pyswarm.rules.services.schedule_summary import ScheduleSummary, summarize_schedule
 from pyswarm.rules.stacks import repositories, revisions
 from pyswarm.rules.stacks.checkpoints import is_at_checkpoint
-from pyswarm.rules.stacks.closure import describe_closure
 from pyswarm.rules.stacks.failed_releases import advice_for, failure_text
+from pyswarm.rules.tasks.closure import describe_closure
 from pyswarm.rules.tasks.pending_reasons import end_reason
 from pyswarm.rules.tasks.states import is_job, lost, running, updating, wanted
 from pyswarm.rules.volumes.kept_data import without_kept

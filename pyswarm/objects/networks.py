@@ -62,7 +62,7 @@ class Member(Message):
     awaits_ports: bool = False
     """Whether the task lacks only its ports. Its service's tasks find it, since it may need them to open those."""
     closed_group: str = ""
-    """See `pyswarm.rules.stacks.closure.closed_group`."""
+    """See `pyswarm.rules.tasks.closure.closed_group`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

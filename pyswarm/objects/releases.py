@@ -51,7 +51,7 @@ class RemovedService(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CopySetting(Message):
-    """Whose data a stack holds, and whether it may act on the world with it. See `manager.stacks.closing`."""
+    """Whose data a stack holds, and whether it may act on the world with it. See `manager.core.closing`."""
 
     original: str = ""
     """The stack whose data it has been given; "" if it has only its own."""

@@ -8,7 +8,7 @@ import dnslib
 import pytest
 
 from pyswarm.objects import Closure, Task
-from pyswarm.rules.stacks.closure import closed_group
+from pyswarm.rules.tasks.closure import closed_group
 from pyswarm.specs import STACK_LABEL
 from tests.integration.network_lab import (
     OUTSIDE,

@@ -15,7 +15,7 @@ from pyswarm.objects import Closure, DueScrub, Reason, Service, StackOrder, Volu
 from pyswarm.plumbing.grouping import group_by
 from pyswarm.rules.data.mounts import database_sources
 from pyswarm.rules.services.steps import find_steps
-from pyswarm.rules.stacks.closure import describe_closure
+from pyswarm.rules.tasks.closure import describe_closure
 from pyswarm.rules.tasks.states import is_job, of_service
 from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.status.risks import RiskCode, new_risk

@@ -5,6 +5,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 
 from manager import query
+from manager.core.closing import close_as_copy
 from manager.core.planner import Transaction
 from manager.core.state import View
 from manager.data.replacements import deliveries
@@ -28,7 +29,6 @@ from manager.data.volumes.groups import staged_group
 from manager.mounts import replica_volumes
 from manager.mounts.bound_directories import require_stoppable
 from manager.services.desired import update_service
-from manager.stacks.closing import close_as_copy
 from pyswarm.api import LEASE, ReplacementRequest
 from pyswarm.api.replacements import scratch_name
 from pyswarm.docker.labels import BACKUP_LABEL, KEPT_PATH, KEPT_SOURCE

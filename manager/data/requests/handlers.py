@@ -2,11 +2,11 @@
 
 from manager import query
 from manager.auth.rbac import Access
+from manager.core.closing import close_if_foreign
 from manager.core.planner import Transaction
 from manager.data.replacements import swaps
 from manager.data.requests import changes
 from manager.data.requests.copy_requests import copy_volume, recreate
-from manager.stacks.closing import close_if_foreign
 from pyswarm.api import (
     UpdateRequest,
 )

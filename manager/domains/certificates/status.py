@@ -21,8 +21,8 @@ from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Certificate, DnsName, ProxyReport, Reason, RouteTraffic, Service
 from pyswarm.rules.domains.descriptions import utc
 from pyswarm.rules.domains.syntax import HTTP_PORT, HTTPS_PORT, UI_SERVICE_ID
-from pyswarm.rules.stacks.closure import guarded_original
 from pyswarm.rules.tasks import startup
+from pyswarm.rules.tasks.closure import guarded_original
 from pyswarm.rules.tasks.serving import find_outage
 from pyswarm.specs import Route
 from pyswarm.status.codes import Code

@@ -14,7 +14,7 @@ from pyswarm.rules.domains.exposure import (
     narrow_allowed,
     narrow_sign_in,
 )
-from pyswarm.rules.stacks.closure import guarded_original
+from pyswarm.rules.tasks.closure import guarded_original
 from pyswarm.specs import EVERYONE, GROUP_PREFIX, SIGN_IN_GUARD, Route, ServiceSpec
 
 ROLE_PREFIX = "role:"

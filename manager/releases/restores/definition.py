@@ -5,6 +5,7 @@ This is a rollback whose target may have left the history, so it also brings bac
 from dataclasses import replace
 
 from manager.auth.rbac import Access
+from manager.core import closing
 from manager.core.factory import ObjectFactory
 from manager.core.planner import Transaction
 from manager.core.sealed import unpack
@@ -16,7 +17,7 @@ from manager.data.restore_points.removal import return_per_node_data
 from manager.data.risks.data_dependencies import find_dependencies
 from manager.releases import removals, rollbacks
 from manager.releases.git.sources import pause_after_rollback
-from manager.stacks import closing, variables
+from manager.stacks import variables
 from pyswarm.api import DeployResponse, RestoredCode, RevisionContent
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.objects import SLOT_OF_LABEL, Config, Meta, RestorePoint, Secret, StackDefinition, Volume

@@ -5,6 +5,7 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 
 from manager import query
+from manager.core.closing import setting_as_copy
 from manager.core.state import View
 from manager.data.replacements.basis import read_basis
 from manager.data.replacements.partners import list_anonymous_places, match_volumes
@@ -15,7 +16,6 @@ from manager.data.volumes.copies import list_writers
 from manager.mounts import replica_volumes
 from manager.releases.contents import services_of
 from manager.releases.restores.data_plans import resolve_names
-from manager.stacks.closing import setting_as_copy
 from manager.tasks.unscrubbed import is_database_server, opens_node_ports
 from pyswarm.api import (
     CopiedDatabase,

@@ -9,7 +9,7 @@ from node_agent.network.plan.overlay import vips_of
 from pyswarm.objects import NetworkTable, Task
 from pyswarm.rules.networks.address_pools import PROXY_SUBNET
 from pyswarm.rules.networks.lan_networks import lan_of
-from pyswarm.rules.stacks.closure import closed_group, guarded_original
+from pyswarm.rules.tasks.closure import closed_group, guarded_original
 
 CLOSED_TABLE = "inet closed"
 _NEIGHBOURS = (

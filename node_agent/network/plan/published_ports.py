@@ -15,7 +15,7 @@ from node_agent.network.plan.rules import Ruleset, balance
 from pyswarm.errors import Invalid
 from pyswarm.objects import IngressPort, NetworkTable, Task
 from pyswarm.rules.networks.lan_networks import lan_of
-from pyswarm.rules.stacks.closure import guarded_original
+from pyswarm.rules.tasks.closure import guarded_original
 from pyswarm.rules.validate import is_ip
 from pyswarm.specs import PortConfig
 

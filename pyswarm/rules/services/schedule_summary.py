@@ -10,7 +10,7 @@ from pyswarm.objects import JobStatus, Service
 from pyswarm.rules.domains.descriptions import utc
 from pyswarm.rules.services.jobs import has_replicas, is_active, schedule_start
 from pyswarm.rules.services.schedules import parse
-from pyswarm.rules.stacks.closure import open_command
+from pyswarm.rules.tasks.closure import open_command
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

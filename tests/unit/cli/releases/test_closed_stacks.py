@@ -6,11 +6,11 @@ import pytest
 
 from manager.auth import command_permissions
 from manager.auth.rbac import access_of
+from manager.core import closing
 from manager.domains.certificates.status import domains
 from manager.domains.routing.previews import served_route
 from manager.logs.selection import selected_tasks
 from manager.notifications import problems
-from manager.stacks import closing
 from pyswarm.api import LogsRequest, NodeCommand
 from pyswarm.errors import PermissionDenied
 from pyswarm.objects import Closure, Grant, User, Volume

@@ -4,10 +4,10 @@ from dataclasses import replace
 
 import pytest
 
+from manager.core.closing import switch
 from manager.data.replacements.refreshes import DATABASE_WAIT
 from manager.data.replacements.requests import Subject, stage_replacement
 from manager.services.desired import create_service
-from manager.stacks.closing import switch
 from pyswarm.api import LEASE, ReplacementRequest
 from pyswarm.identity.one_off import one_off
 from pyswarm.objects import DatabaseFiles, MountContent, Volume

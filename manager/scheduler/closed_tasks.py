@@ -8,7 +8,7 @@ from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Cluster, JobStatus, Node, Reason, Service, StackOrder, Task, TaskState, alive
 from pyswarm.protocol import number_of
 from pyswarm.rules.containers import capabilities, docker_socket
-from pyswarm.rules.stacks.closure import open_command
+from pyswarm.rules.tasks.closure import open_command
 from pyswarm.rules.tasks.states import holds_resources, is_job, live
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
