@@ -153,7 +153,7 @@ function goalForm(goal, plan) {
     { key: "goal", onsubmit, oninput: () => plan(null) },
     goal.at && field(`Time in ${zone}`, { name: "at", value: goal.at, required: true }, "Such as `14:32:07`, `yesterday 18:00` or `10 minutes ago`."),
     goal.copy && field("Name", { name: "copy", value: goal.copy, required: true }, "The temporary stack's name."),
-    goal.copy && h("details", {}, h("summary", {}, "Choose services and volumes"), field("Only", { name: "only" }, "Services, with spaces between them."), field("Except", { name: "except" }, "Volumes that start empty."), h("label", { class: "check" }, h("input", { type: "checkbox", name: "no-scrub" }), "Skip the scrub step")),
+    goal.copy && h("details", {}, h("summary", {}, "Choose services and volumes"), field("Only", { name: "only" }, "Services, with spaces between them."), field("Except", { name: "except" }, "Volumes that start empty."), h("label", { class: "checkbox" }, h("input", { type: "checkbox", name: "no-scrub" }), "Skip the scrub step")),
     !goal.copy && h("details", {}, h("summary", {}, "Choose volumes"), field("Only", { name: "only" }, "Names with spaces between them. These go back even to an older copy."), field("Except", { name: "except" }, "These stay as they are.")),
     h("button", { class: "button above", type: "submit" }, "Show plan"),
   );
