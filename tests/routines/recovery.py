@@ -129,7 +129,9 @@ def refresh_staging(shop: Project) -> None:
     records = shop.stored_records()
 
     output, span = aftermath.run_timed(shop, refresh)
-    assert "staging_report is paused" in output
+    assert "Pauses staging_report" in output and "staging will be closed" in output
+    shop.run("pyswarm service pause staging_report")
+    shop.run("pyswarm stack open staging")
     assert re.search("shop_redis:/data +is not copied", output), "an anonymous volume has no name to match"
     staging = call(app.at("https://staging.test"))
     staging.ledger.note_plan(output, span)
