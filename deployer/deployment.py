@@ -1,4 +1,5 @@
-"""The sequence of every stack deploy: prepare, make ready (check, open the preview, generate, build), submit, wait."""
+"""The sequence of every stack deploy: prepare, make ready (check, open the preview, generate, build),
+rehearse, submit, wait."""
 
 import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Mapping, Sequence
@@ -57,7 +58,7 @@ from pyswarm.operations.volumes.warnings import (
 from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.remote import releases
 from pyswarm.remote.resuming import outlast_outages
-from pyswarm.rules.stacks.generated_values import hide_values, refuse_placeholders
+from pyswarm.rules.stacks.generated_values import find_placeholders, hide_values, refuse_placeholders
 from pyswarm.rules.stacks.revisions import in_progress
 from pyswarm.specs import ServiceSpec
 from pyswarm.status.codes import Code
@@ -65,6 +66,7 @@ from pyswarm.status.notes import select_new
 from pyswarm.status.risks import LEFT_DATA
 from pyswarm.transport.consent import Consent
 lazy from compose.plan import plan_stack
+lazy from deployer import rehearsal
 lazy from pyswarm.client import Client
 
 BUILD_TIMEOUT = 3600.0
@@ -100,6 +102,8 @@ class Options:
     """Called before anything changes, with the other risks. It raises to cancel, and otherwise accepts them."""
     repeat_notes: bool = False
     """Also report the notes about the project that earlier deploys have shown, as `stack plan` does."""
+    rehearse: bool = False
+    """First run the release on a temporary copy of the stack's data, and deploy only if it works there."""
 
 
 async def deploy(
@@ -114,6 +118,7 @@ async def deploy(
                     client, prepare, lambda text: on_event(Notice(text)), connected=False
                 )
                 await deployment.make_ready(outlasts_outages=True)
+            await outlast_outages(client, deployment.rehearse, deployment.warn)
         with if_interrupted(
             on_event, f"The deploy may have begun: see `pyswarm stack history {stack.name}`."
         ):
@@ -159,6 +164,8 @@ class Deployment:
     _originals: tuple[str, ...] = field(default=(), init=False, repr=False)
     _own_risks: tuple[Reason, ...] | None = field(default=None, init=False, repr=False)
     """The result of `_find_own_risks`."""
+    _rehearsed_images: Mapping[str, str] | None = field(default=None, init=False, repr=False)
+    """The result of `rehearse`."""
     risks: Sequence[Reason] = field(default=(), init=False)
     """The risks that `check` has announced."""
     notes: Sequence[Reason] = field(default=(), kw_only=True, repr=False)
@@ -287,7 +294,9 @@ class Deployment:
             steps.append(on_checked)
         if not self.options.release.git_attempt:  # only the leader opens a branch's preview
             steps.append(self.open_preview)
-        steps.append(self.generate)  # before the builds, whose arguments may use the values
+        # The builds' arguments may use the values. Otherwise nothing is stored until a rehearsal has passed.
+        if not self.options.rehearse or any(find_placeholders(self.stack.specs.builds)):
+            steps.append(self.generate)
         if skips_builds:
             self._unbuilt_images += self.request.built_images
         else:
@@ -389,8 +398,42 @@ class Deployment:
             ) from None
         self.stack = replace(self.stack, specs=with_built_images(specs, self._digests))
 
+    async def rehearse(self) -> None:
+        """If the options ask for it, run the built release on a copy of the stack, and pin it to the images that ran
+        there. Raises NotConverged if it fails. `submit` does this if it is still needed."""
+        if not self.options.rehearse or self._rehearsed_images is not None:
+            return
+        await self._find_own_risks()
+        trial = replace(self.request, dry_run=True, skips_builds=True)
+        answer = await self.client.deploy(trial)
+        self._report(answer.image_warnings)
+        images = {action.name: action.image for action in answer.actions if action.image}
+        if cause := self._find_needless_rehearsal(answer):
+            self.on_event(Notice(f"there is nothing to rehearse: {cause}", "note"))
+        else:
+            assert self.client.consent is not None, "`prepare` gives the client one"
+            self.client.consent.announce(answer.all_risks)  # some show only once the images are known
+            await bundles.upload(self.client, self.stack.name, self.files.bundles, self.on_event)
+            trial = replace(trial, rehearsed_images=images)
+            try:
+                self.on_event(await rehearsal.rehearse(self.client, trial, self.on_event))
+            except rehearsal.RehearsalFailed:
+                await self.client.deploy(trial)  # if another deploy has overtaken this one, that is the cause
+                raise
+        self._rehearsed_images = images
+
+    def _find_needless_rehearsal(self, planned: DeployResponse) -> str | None:
+        if self.stack.preview:
+            return "a preview has none of production's data"
+        if not self.running:
+            return f"this is the first deploy of stack {self.stack.name}"
+        if all(action.action == "unchanged" for action in planned.actions):
+            return f"stack {self.stack.name} already runs this release"
+        return None
+
     async def submit(self) -> DeployResponse:
         """Send the stack and its files to the managers, which record it as a revision in one transaction."""
+        await self.rehearse()
         await self.generate()
         await self._find_own_risks()
         upload = partial(bundles.upload, self.client, self.stack.name, self.files.bundles, self.on_event)
@@ -498,7 +541,13 @@ class Deployment:
         )
         preview = self.stack.preview
         identity = preview and PreviewRequest(stack=preview.of, name=preview.name, settings=preview.settings)
-        return replace(request, release=release, preview=identity, unbuilt_images=self._unbuilt_images)
+        return replace(
+            request,
+            release=release,
+            preview=identity,
+            unbuilt_images=self._unbuilt_images,
+            rehearsed_images=self._rehearsed_images or {},
+        )
 
     @property
     def _rollout(self) -> Rollout:

@@ -21,6 +21,7 @@ from pyswarm.objects import (
     StackPreviews,
     unique_name,
 )
+from pyswarm.rules.stacks import rehearsals
 from pyswarm.rules.stacks.preview_settings import MAX_LIFETIME, settings_problems
 from pyswarm.rules.stacks.previews import LABEL_LENGTH, NAME_LENGTH, slug
 
@@ -57,7 +58,10 @@ def configure(tx: Transaction, stack: str, settings: PreviewSettings | None) -> 
     record = record_of(tx.view, stack)
     if settings is not None:
         _check(settings)
-        record = replace(record, previews=tuple(replace(each, settings=settings) for each in record.previews))
+        configured = (
+            each if each.is_rehearsal else replace(each, settings=settings) for each in record.previews
+        )
+        record = replace(record, previews=tuple(configured))
     save(tx, replace(record, settings=settings))
 
 
@@ -104,7 +108,9 @@ def _new(tx: Transaction, record: StackPreviews, name: str, settings: PreviewSet
     )
 
 
-def open_copy(tx: Transaction, stack: str, name: str, lifetime: float, seed: bytes) -> Preview:
+def open_copy(
+    tx: Transaction, stack: str, name: str, lifetime: float, seed: bytes, *, is_rehearsal: bool
+) -> Preview:
     """Record the temporary copy `name` of a stack, and close it."""
     record = record_of(tx.view, stack)
     if preview := tx.view.stack(stack).preview:
@@ -123,8 +129,11 @@ def open_copy(tx: Transaction, stack: str, name: str, lifetime: float, seed: byt
         raise Conflict(
             f"the name {name} is in use, or a removed stack has left something under it: choose another"
         )
-    settings = record.settings or PreviewSettings()
-    _check_limit(record, settings)
+    if is_rehearsal:
+        settings, lifetime = rehearsals.SETTINGS, rehearsals.LEASE
+    else:
+        settings = record.settings or PreviewSettings()
+        _check_limit(record, settings)
     copy = Preview(
         stack=name,
         of=stack,
@@ -136,6 +145,7 @@ def open_copy(tx: Transaction, stack: str, name: str, lifetime: float, seed: byt
         is_copy=True,
         lifetime=lifetime,
         seed=seed,
+        is_rehearsal=is_rehearsal,
     )
     put(tx, copy)
     if order := tx.view.get(StackOrder, name):  # an earlier stack of this name may have been opened
@@ -145,7 +155,7 @@ def open_copy(tx: Transaction, stack: str, name: str, lifetime: float, seed: byt
 
 
 def _check_limit(record: StackPreviews, settings: PreviewSettings) -> None:
-    if len(record.active) >= settings.limit:
+    if sum(not preview.is_rehearsal for preview in record.active) >= settings.limit:
         raise Conflict(
             f"stack {record.id} has reached its limit of {settings.limit} previews: remove one with "
             "`pyswarm preview rm`, or raise x-pyswarm.previews.limit"

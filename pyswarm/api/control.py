@@ -32,6 +32,7 @@ from pyswarm.specs import (
     NodeSpec,
     SecretSpec,
     ServiceSpec,
+    StrMap,
     VolumeSpec,
 )
 
@@ -309,6 +310,8 @@ class DeployRequest(Message):
     without_start: bool = False
     """For a Compose project: only create the new containers, so that the client can start them. A service is left
     stopped unless its containers run and stay."""
+    rehearsed_images: StrMap = field(default_factory=dict[str, str])
+    """By service: the pinned image that was rehearsed. The service gets it even if its tag has moved since."""
 
     @property
     def pending_builds(self) -> tuple[str, ...]:

@@ -29,6 +29,8 @@ class CopyStackRequest(Message):
     skips_scrub: bool = False
     lifetime: float = 86_400.0
     """Seconds from its creation to its removal."""
+    is_rehearsal: bool = False
+    """See `Preview.is_rehearsal`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -81,6 +81,8 @@ class Preview(Message):
     """For a temporary copy: seconds from its creation to its removal, or 0 if it is kept."""
     seed: bytes = field(default=b"", repr=False)
     """For a temporary copy: the source of its random values, encrypted."""
+    is_rehearsal: bool = False
+    """Whether it is a temporary copy for trying a release. It has no public host, and `keep` only renews its lease."""
 
     @property
     def host(self) -> str:

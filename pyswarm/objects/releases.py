@@ -311,6 +311,8 @@ class GitSettings(Message):
     """The `Release.timeout` of each commit."""
     previews: tuple[str, ...] = ()
     """Shell-style patterns for the branches that get a preview."""
+    rehearse: bool = False
+    """Whether each commit first runs on a temporary copy of the stack's data."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -107,6 +107,7 @@ def plan_deploy(
     ]
     if request.action != "start":
         services = _hold_apps(services, [conversion.convert_name(server.spec.name) for server in servers])
+    asked = request.release.release if request.release else Release()
     deploy = DeployRequest(
         stack=copy.stack,
         services=tuple(services),
@@ -115,7 +116,7 @@ def plan_deploy(
         secrets=tuple(values.secrets.values()),
         configs=tuple(values.configs.values()),
         prune=True,
-        release=Release(message=f"Copy of {copy.of}"),
+        release=Release(message=f"Copy of {copy.of}", timeout=asked.timeout or asked.min_wait),
     )
     stored = (v for v in (*view.stack(copy.of).members(Volume), *list_external(view, copy.of)) if v.node_id)
     return deploy, CopyPlan(

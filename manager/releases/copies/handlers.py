@@ -14,6 +14,7 @@ from manager.core.writes import dry_run, when_free
 from manager.data.backups.catalog import RestorePointCatalog
 from manager.releases import deploys
 from manager.releases.copies.deploys import plan_deploy, read_code, read_release
+from manager.releases.copies.domain_checks import require_domains
 from manager.releases.handlers.pinning import ImagePinning
 from manager.releases.restores.restore_plans import plan_restore
 from manager.stacks import previews
@@ -27,9 +28,10 @@ from pyswarm.api import (
     RestorePlan,
     RestorePointsRequest,
 )
-from pyswarm.errors import NoSuchObject, NotFound, PermissionDenied
+from pyswarm.errors import Invalid, NoSuchObject, NotFound, PermissionDenied
 from pyswarm.objects import Preview
 from pyswarm.plumbing.clock import Clock
+from pyswarm.rules.stacks.rehearsals import LEASE
 from pyswarm.rules.stacks.revisions import current
 from pyswarm.transport.rpc import Peer
 
@@ -45,7 +47,7 @@ class CopyService:
 
     async def copy(self, request: CopyStackRequest, peer: Peer) -> CopyPlan:
         if request.action == "keep":
-            return await self.controller.submit(partial(self._keep, request.stack, peer))
+            return await self.controller.submit(partial(self._keep, request, peer))
         present = await self.controller.read_latest(partial(self._find_present_code, request.original, peer))
         check_stack_name(request.stack)
         past = await self._choose_past(request, peer) if request.at and not request.code else None
@@ -90,7 +92,9 @@ class CopyService:
             copy = _find_copy(tx.view, request.stack, request.original)
         else:
             seed = self.factory.seal(secrets.token_bytes())
-            copy = previews.open_copy(tx, request.original, request.stack, request.lifetime, seed)
+            copy = previews.open_copy(
+                tx, request.original, request.stack, request.lifetime, seed, is_rehearsal=request.is_rehearsal
+            )
         deploy, plan = plan_deploy(tx.view, self.factory, copy, original, request)
         # The caller's roles now extend to the copy. It has nothing to lose, and it is closed, so no risk applies.
         stage = partial(
@@ -100,12 +104,18 @@ class CopyService:
             access=self.permissions.access(tx.view, peer),
         )
         response = self.permissions.authorized(peer, stage, [ALL_RISKS])(tx)
+        if copy.is_rehearsal and response.stack_revision:
+            require_domains(tx, copy.of, deploy, response.stack_revision.number)
         return replace(plan, revision=None if request.action == "plan" else response.stack_revision)
 
-    def _keep(self, stack: str, peer: Peer, tx: Transaction) -> CopyPlan:
+    def _keep(self, request: CopyStackRequest, peer: Peer, tx: Transaction) -> CopyPlan:
+        stack = request.stack
         self._authorize(tx.view, peer, stack, "keep")
         copy = _find_copy(tx.view, stack, tx.view.stack(stack).owner)
-        previews.put(tx, replace(copy, lifetime=0.0))
+        if copy.is_rehearsal and not request.is_rehearsal:
+            raise Invalid(f"{stack} ends with its rehearsal: for a copy that lasts, use `pyswarm stack copy`")
+        lifetime = tx.now - copy.created_at + LEASE if copy.is_rehearsal else 0.0
+        previews.put(tx, replace(copy, lifetime=lifetime))
         return CopyPlan(code=RestoredCode(stack=copy.of))
 
     def _authorize(self, view: View, peer: Peer, stack: str, verb: str) -> None:

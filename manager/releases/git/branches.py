@@ -81,6 +81,7 @@ def _request(tx: Transaction, source: GitSource, preview: Preview, commit: str) 
             poll=0.0,
             privileged=False,
             previews=(),
+            rehearse=False,
         ),
         author=source.author,
         author_id=source.author_id,

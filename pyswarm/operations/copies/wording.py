@@ -28,6 +28,10 @@ def describe_details(plan: CopyPlan, request: CopyStackRequest, zone: tzinfo | N
         yield "Scrubs the data first. For the rows as they were, use --no-scrub."
     if request.excluded:
         yield f"Leaves {', '.join(request.excluded)} empty."
+    yield from describe_withheld(plan, original)
+
+
+def describe_withheld(plan: CopyPlan, original: str) -> Iterator[str]:
     if names := plan.withheld_variables:
         yield (
             f"Gets new or empty values for {', '.join(names)}. To pass one on to all copies and previews, first run "

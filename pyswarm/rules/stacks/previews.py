@@ -10,6 +10,7 @@ from dataclasses import replace
 from pyswarm.docker.labels import BACKUP_LABEL
 from pyswarm.objects import Preview
 from pyswarm.rules.secrets.values import without_values
+from pyswarm.rules.stacks import rehearsals
 from pyswarm.rules.stacks.generated_values import list_texts
 from pyswarm.rules.stacks.preview_fields import keep_listed
 from pyswarm.rules.tasks.route_ports import published_port
@@ -32,6 +33,8 @@ def slug(text: str, length: int) -> str:
 
 
 def owns_host(preview: Preview, host: str) -> bool:
+    if preview.is_rehearsal:
+        return host == rehearsals.add_suffix(rehearsals.remove_suffix(host), preview)
     label, _, domain = host.partition(".")
     return domain == preview.settings.domain and f"{label}-".startswith(f"{preview.label}-")
 
@@ -43,6 +46,8 @@ def side_host(preview: Preview, text: str) -> str:
 
 def map_hosts(written: list[str], preview: Preview) -> dict[str, str]:
     """Map each written host to one of the preview's. The first with the fewest labels becomes its main host."""
+    if preview.is_rehearsal:
+        return {host: rehearsals.add_suffix(host, preview) for host in written}
     hosts = {host: host for host in written if owns_host(preview, host)}
     room = _MAX_LABEL - len(preview.label) - 1
     for host in sorted(written, key=lambda host: ("*" in host, host.count("."))):

@@ -121,6 +121,9 @@ FLAGS_LEFT_OUT = {
         "stack env set": "env-file stdin from",
         "backup": "secret-file",
     },
+    "it ends in the same deploy, after a temporary copy that changes no existing stack": {
+        "stack deploy": "rehearse",
+    },
     "it skips a question that is asked only on a terminal": {"*": "yes"},
     "it concerns processes, files, networks or resources, which simulated containers lack": {
         "service update": (

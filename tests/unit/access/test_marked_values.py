@@ -123,7 +123,8 @@ WITHOUT_VALUES = """
     commit_author compose_files copy_to csr definition directory domain edited ended env_files excluded external_addrs
     files format generated generated_variables git_attempt git_given goal hold_task host id idempotency_key issuer key
     kind manifest message name names node node_id node_ids nodes older_files only original originals path paused point
-    previews profiles recipe_variables ref release_task resolve_image restored_services role root route scratch secret
+    previews profiles recipe_variables ref rehearsed_images release_task resolve_image restored_services role root route
+    scratch secret
     secret_variables service services sign_in skipped_steps snapshot source source_stack stack stacks state
     stored_variables task tasks tls to topics trigger unbuilt_images unset user variable_files verb volume volumes
     working_dir
