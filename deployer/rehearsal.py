@@ -21,7 +21,7 @@ from pyswarm.remote import releases
 from pyswarm.remote.wait import NotConverged
 from pyswarm.rules.services.steps import find_steps
 from pyswarm.rules.stacks.failed_releases import failure_text, output_origin
-from pyswarm.rules.stacks.rehearsals import LEASE
+from pyswarm.rules.tasks.rehearsals import LEASE
 from pyswarm.rules.tasks.states import ended_at
 lazy from pyswarm.client import Client
 

@@ -21,9 +21,9 @@ from pyswarm.objects import (
     StackPreviews,
     unique_name,
 )
-from pyswarm.rules.stacks import rehearsals
 from pyswarm.rules.stacks.preview_settings import MAX_LIFETIME, settings_problems
 from pyswarm.rules.stacks.previews import LABEL_LENGTH, NAME_LENGTH, slug
+from pyswarm.rules.tasks import rehearsals
 
 MAX_NAME = 255
 

@@ -7,7 +7,7 @@ from manager.releases import history
 from manager.releases.contents import services_of
 from manager.releases.outcome import health
 from pyswarm.api import DeployRequest
-from pyswarm.rules.stacks.rehearsals import remove_suffix
+from pyswarm.rules.tasks.rehearsals import remove_suffix
 
 
 def require_domains(tx: Transaction, original: str, deploy: DeployRequest, number: int) -> None:

@@ -31,8 +31,8 @@ from pyswarm.api import (
 from pyswarm.errors import Invalid, NoSuchObject, NotFound, PermissionDenied
 from pyswarm.objects import Preview
 from pyswarm.plumbing.clock import Clock
-from pyswarm.rules.stacks.rehearsals import LEASE
 from pyswarm.rules.stacks.revisions import current
+from pyswarm.rules.tasks.rehearsals import LEASE
 from pyswarm.transport.rpc import Peer
 
 

@@ -10,9 +10,9 @@ from dataclasses import replace
 from pyswarm.docker.labels import BACKUP_LABEL
 from pyswarm.objects import Preview
 from pyswarm.rules.secrets.values import without_values
-from pyswarm.rules.stacks import rehearsals
 from pyswarm.rules.stacks.generated_values import list_texts
 from pyswarm.rules.stacks.preview_fields import keep_listed
+from pyswarm.rules.tasks import rehearsals
 from pyswarm.rules.tasks.route_ports import published_port
 from pyswarm.specs import EVERYONE, JOB_KINDS, Route, ServiceMode, ServiceSpec, VolumeSpec, with_container
 

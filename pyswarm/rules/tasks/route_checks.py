@@ -1,7 +1,7 @@
 """Defines a route check: the GET with which a node asks one of its tasks whether it serves a domain. Does no I/O."""
 
 from pyswarm.objects import Reason, RouteAnswer, Task
-from pyswarm.rules.stacks.rehearsals import remove_suffix
+from pyswarm.rules.tasks.rehearsals import remove_suffix
 from pyswarm.specs import NO_CHECK, Route
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
