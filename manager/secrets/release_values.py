@@ -1,12 +1,16 @@
 """Reads the values that a stack's variables have, wherever they came from. Does no I/O."""
 
+from collections.abc import Iterable
+from contextlib import suppress
+
 from manager.core.factory import ObjectFactory
 from manager.core.sealed import inputs_of, unpack
 from manager.core.state import View
 from pyswarm import sops
 from pyswarm.api import RevisionContent, StackSources
-from pyswarm.objects import Secret
+from pyswarm.objects import Config, Secret
 from pyswarm.rules.stacks.revisions import files_revision
+from pyswarm.specs import base_name
 lazy from compose.recorded_values import values_in
 
 
@@ -37,8 +41,18 @@ def read_passable(view: View, factory: ObjectFactory, stack: str, *, with_secret
     """Return the values that `stack env set --from` can take from a stack. A stored one wins, as at its next deploy."""
     content = read_running_files(view, factory, stack)
     secrets = read_secret_variables(view, factory, content) if with_secrets else {}
+    files = _read_files(view, factory, [*content.configs, *(content.secrets if with_secrets else ())])
     stored = inputs_of(view, factory, stack).variables
-    return {**_read_environment(content), **read_variables(content), **secrets, **stored}
+    return {**files, **_read_environment(content), **read_variables(content), **secrets, **stored}
+
+
+def _read_files(view: View, factory: ObjectFactory, files: Iterable[Secret | Config]) -> dict[str, str]:
+    """Return the contents of the secrets and configs that are text, by their names."""
+    texts: dict[str, str] = {}
+    for file in filter(None, (view.get(type(file), file.id) for file in files)):
+        with suppress(UnicodeDecodeError):
+            texts[base_name(file.spec)] = factory.content(file).decode()
+    return texts
 
 
 def _read_environment(content: RevisionContent) -> dict[str, str]:

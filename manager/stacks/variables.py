@@ -36,7 +36,7 @@ from pyswarm.api import (
     VariableValues,
 )
 from pyswarm.errors import Invalid, NoSuchObject, NotFound, PermissionDenied
-from pyswarm.identity.stack_names import owner_of, shared_name, stack_of
+from pyswarm.identity.stack_names import list_holders, owner_of, stack_of
 from pyswarm.objects import GitSource, PersonRole, StackVariables, Volume
 from pyswarm.plumbing.clock import Clock
 from pyswarm.rules.stacks.generated_values import is_value, make_value, refuse_placeholders
@@ -245,7 +245,7 @@ def detach(tx: Transaction, factory: ObjectFactory, stack: str) -> None:
 
 def leave(tx: Transaction, factory: ObjectFactory, stack: str) -> None:
     """Mark the variables of a removed stack and of its previews, so that no later stack gets them unasked."""
-    for name in (stack, shared_name(stack)):
+    for name in list_holders(stack).values():
         if record := tx.view.stack(name).variables:
             tx.put(replace(record, left=tuple(sorted(read_inputs(factory, None, record).variables))))
 

@@ -26,7 +26,7 @@ from pyswarm.api import (
     RevisionContent,
 )
 from pyswarm.errors import Invalid
-from pyswarm.identity.stack_names import shared_name
+from pyswarm.identity.stack_names import copies_name, shared_name
 from pyswarm.objects import Config, Preview, Secret, Volume
 from pyswarm.rules.data.contents import contents_of_service
 from pyswarm.rules.databases.dumps.tools import dumpable
@@ -143,6 +143,13 @@ def _hold_apps(services: Sequence[ServiceSpec], servers: Sequence[str]) -> list[
     ]
 
 
+def _list_chosen(view: View, factory: ObjectFactory, name: str) -> list[tuple[str, str]]:
+    """Return the variables that are stored under a name, without those that a removed stack has left."""
+    record = view.stack(name).variables
+    left = (record and record.left) or ()
+    return [entry for entry in inputs_of(view, factory, name).variables.items() if entry[0] not in left]
+
+
 class _Values:
     """Gives services the copy's values, and collects the secrets and configs that they need."""
 
@@ -152,15 +159,15 @@ class _Values:
         self._conversion, self._original = conversion, original
         copy, files = conversion.copy, original.files.values()
         allowed = previews.record_of(view, copy.of).allowed
-        self._allowed = {file.id for file in files if permission(file) in allowed}
+        holders = (shared_name(copy.of), copies_name(copy.of), copy.stack)
+        given = dict(entry for name in holders for entry in _list_chosen(view, factory, name))
         self._texts = {file.id: factory.content(file).decode(errors="surrogateescape") for file in files}
+        self._named = {file.id: self._texts[file.id] for file in files if permission(file) in allowed}
+        self._named |= {f.id: given[base_name(f.spec)] for f in files if base_name(f.spec) in given}
         secrets = [
-            self._texts[f.id].strip() for f in files if isinstance(f, Secret) and f.id not in self._allowed
+            self._texts[f.id].strip() for f in files if isinstance(f, Secret) and f.id not in self._named
         ]
-        shared, own = (
-            inputs_of(view, factory, name).variables for name in (shared_name(copy.of), copy.stack)
-        )
-        self.filter = ValueFilter(original.content, secrets, {**shared, **own}, factory.unseal(copy.seed))
+        self.filter = ValueFilter(original.content, secrets, given, factory.unseal(copy.seed))
         self.secrets: dict[str, SecretSpec] = {}
         self.configs: dict[str, ConfigSpec] = {}
         self.withheld_files: set[str] = set()
@@ -175,8 +182,8 @@ class _Values:
 
     def _convert_file(self, reference: FileReference) -> FileReference:
         file, text = self._original.files[reference.source_id], self._texts[reference.source_id]
-        if file.id in self._allowed:
-            converted = text
+        if file.id in self._named:
+            converted = text = self._named[file.id]
         elif isinstance(file, Secret) or self._original.is_committed(file):
             converted = self.filter.replace_known(text)
         else:

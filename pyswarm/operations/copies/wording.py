@@ -32,15 +32,10 @@ def describe_details(plan: CopyPlan, request: CopyStackRequest, zone: tzinfo | N
 
 
 def describe_withheld(plan: CopyPlan, original: str) -> Iterator[str]:
-    if names := plan.withheld_variables:
+    if names := (*plan.withheld_variables, *plan.withheld_files):
         yield (
-            f"Gets new or empty values for {', '.join(names)}. To pass one on to all copies and previews, first run "
-            f"`pyswarm stack env set {original} --previews --from {original} NAME`."
-        )
-    for file in plan.withheld_files:
-        yield (
-            f"Does not get the content of {file}. To pass it on to all copies and previews, first run "
-            f"`pyswarm preview allow {original} {file}`."
+            f"Gets new or empty values for {', '.join(names)}. To pass one on to all temporary copies, first run "
+            f"`pyswarm stack env set {original} --copies --from {original} NAME`."
         )
 
 

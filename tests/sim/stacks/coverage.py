@@ -157,8 +157,8 @@ FLAGS_LEFT_OUT = {
     },
     "no step has been written for it": {
         "backup": "every off",
-        "stack env set": "previews",
-        "stack env unset": "deploy previews",
+        "stack env set": "previews copies",
+        "stack env unset": "deploy previews copies",
         "preview rm": "detach",
         "service update": "placement-pref-*",
     },

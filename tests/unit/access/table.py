@@ -128,6 +128,8 @@ RPCS = (
     Rpc("- + - + + - -", "Control.ChangeVariables", api.ChangeVariablesRequest(stack="shop", values={"A": "1"})),
     Rpc("- + - + + - -", "Control.PassVariables",
         api.PassVariablesRequest(stack="shop", original="shop", names=("shop_key",))),
+    Rpc("- + - + + - -", "Control.PassVariables",
+        api.PassVariablesRequest(stack="shop:copies", original="shop", names=("shop_key",))),
     Rpc("- + - + + - -", "Control.CheckVariables", api.ChangeVariablesRequest(stack="shop", values={"A": "1"})),
     Rpc("- - - - + - -", "Control.RebootNodes", api.RebootNodesRequest(node_ids=("$node",))),
     Rpc("- + ? + + - -", "Control.RefillVolumes",

@@ -80,6 +80,11 @@ def read_env(swarm, name):
     return dict(entry.split("=", 1) for entry in specs(swarm)[name].task.container.env)
 
 
+def read_files(swarm):
+    files = swarm.objects(lambda view: [f for k in (Secret, Config) for f in view.stack("probe").members(k)])
+    return set(map(swarm.parts.factory.content, files))
+
+
 def test_a_copy_has_settings_and_passwords_of_its_own_but_no_value_of_the_original(shop):
     plan = copy(shop)
     web, db, session = (
@@ -92,11 +97,9 @@ def test_a_copy_has_settings_and_passwords_of_its_own_but_no_value_of_the_origin
     assert (web["PAYMENT_KEY"], web["MAIL"]) == ("", "sink")
     assert len(bytes.fromhex(web["SIGN"])) == 16 and len(web["SESSION"]) == len(session)
     assert specs(shop)["probe_web"].task.container.args == ("serve", "--key=", "--mode=app-production")
-    files = shop.objects(
-        lambda view: [f for kind in (Secret, Config) for f in view.stack("probe").members(kind)]
-    )
+    files = read_files(shop)
     own = [spec for spec in specs(shop).values() if stack_of(spec) == "probe"]
-    text = str([*list_texts(own), *map(shop.parts.factory.content, files)])
+    text = str([*list_texts(own), *files])
     assert len(files) == 2
     assert not [value for value in ("of-production", "live-payment", "0123456789", session) if value in text]
     assert {"DB_PASSWORD", "MAILER", "PAYMENT_KEY", "SESSION", "SIGNING_KEY"} <= set(plan.withheld_variables)
@@ -104,15 +107,27 @@ def test_a_copy_has_settings_and_passwords_of_its_own_but_no_value_of_the_origin
 
 
 def test_the_advised_commands_pass_values_on(shop):
-    assert "env set shop --previews --from shop NAME" in run(shop, "stack copy shop probe --dry-run")
-    run(shop, "stack env set shop --previews --from shop PAYMENT_KEY DB_PASSWORD")
+    assert "env set shop --copies --from shop NAME" in run(shop, "stack copy shop probe --dry-run")
+    run(shop, "stack env set shop --copies --from shop PAYMENT_KEY DB_PASSWORD shop_token")
     run(shop, "stack env set probe SIGNING_KEY=own")
-    run(shop, "preview allow shop secret shop_token")
+    assert "PAYMENT_KEY" not in run(shop, "stack env ls --previews shop")
     plan = copy(shop)
     web = read_env(shop, "probe_web")
     assert (web["PAYMENT_KEY"], web["SIGN"]) == ("live-payment-key", "own")
     assert read_env(shop, "probe_db")["POSTGRES_PASSWORD"] == "pw-of-production"
     assert "PAYMENT_KEY" not in plan.withheld_variables and plan.withheld_files == ("config shop_settings",)
+    run(shop, "stack env set shop --copies --from shop shop_settings")
+    assert not copy(shop, "start").withheld_files
+    assert read_files(shop) >= {b"token-of-production\n", b"key = config-of-production\n"}
+
+
+def test_the_values_for_copies_end_with_their_stack(shop):
+    run(shop, "stack env set shop --copies --from shop PAYMENT_KEY")
+    run(shop, "stack rm --detach=false shop")
+    deploy(shop)
+    assert "PAYMENT_KEY" in copy(shop, "plan").withheld_variables
+    run(shop, "stack rm --detach=false --volumes --accept all shop")
+    assert "PAYMENT_KEY" not in run(shop, "stack env ls --copies shop")
 
 
 @pytest.mark.needs("git")
