@@ -7,11 +7,12 @@ import pytest
 from manager.auth import command_permissions
 from manager.auth.rbac import access_of
 from manager.core import closing
+from manager.data.requests.handlers import stage_update
 from manager.domains.certificates.status import domains
 from manager.domains.routing.previews import served_route
 from manager.logs.selection import selected_tasks
 from manager.notifications import problems
-from pyswarm.api import LogsRequest, NodeCommand
+from pyswarm.api import LogsRequest, NodeCommand, UpdateRequest
 from pyswarm.errors import PermissionDenied
 from pyswarm.objects import Closure, Grant, User, Volume
 from pyswarm.rules.tasks.states import live, running
@@ -125,6 +126,27 @@ def test_an_operator_of_the_copy_alone_can_neither_open_it_nor_give_it_another_o
                 closing.switch(tx, "staging", **request)
 
     swarm._call(attempt)
+
+
+@pytest.mark.parametrize("fields", [{"copy_to": "mine_data"}, {"snapshot": "staging_data:latest"}])
+def test_an_operator_of_the_copy_alone_cannot_take_its_data_to_another_stack(swarm, project, fields):
+    deploy(swarm, project, "mine")
+    swarm("service", "rm", "staging_web")
+    swarm.wait_for(lambda view: view.service_named("staging_web") is None or None)
+
+    def attempt(tx):
+        volume = tx.view.by_name(Volume, "staging_data" if "copy_to" in fields else "mine_data")
+        with pytest.raises(PermissionDenied, match="closed copy"):
+            stage_update(
+                tx, volume, UpdateRequest(kind="volume", id=volume.id, **fields), access(tx.view, "dev")
+            )
+
+    swarm._call(attempt)
+
+
+def test_its_ports_are_not_shown_as_addresses_to_visit(swarm, project):
+    write(project, {"web": service(ports=["8000:80"])})
+    assert ":8000 (closed)" in flat(swarm("stack", "deploy", "--accept", "all", "staging"))
 
 
 def test_a_copied_volume_closes_its_new_stack_but_never_the_original(swarm, project):
