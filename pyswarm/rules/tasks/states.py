@@ -143,8 +143,8 @@ _LASTING_REFUSALS = (
 """What a node lacks until an administrator acts. The scheduler checks these only on nodes that meet the constraints."""
 
 
-def never_fits_pinned_node(task: Task) -> bool:
-    """Return whether a task that is constrained to one node cannot be scheduled, however long it waits."""
+def can_never_be_scheduled(task: Task) -> bool:
+    """Return whether waiting cannot help a task: its stack is closed, or the one node that it may use refuses it."""
     error = task.status.reason
     if error is None or not fits_nowhere(task):
         return False
