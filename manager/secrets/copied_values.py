@@ -22,15 +22,24 @@ from pyswarm.specs import with_container
 
 _WORD = re.compile(r"[^\W_]+(?:[._+-]+[^\W_]+)*")
 _SETTING = re.compile(
-    r"\d{1,5}|true|false|yes|no|on|off|prod|production|staging|development|debug|info|warn|warning|error|json|utc"
-    r"|https?|postgres|postgresql|mysql|mongodb|redis|amqp|smtp|sslmode|disable|localhost|0\.0\.0\.0|127\.0\.0\.1"
+    r"\d{1,3}|true|false|yes|no|on|off|prod|production|staging|development|debug|info|warn|warning|error|json|utc"
+    r"|https?|postgres|postgresql|pgsql|mysql|sqlite|mongodb|redis|amqp|smtp|sslmode|disable|localhost|0\.0\.0\.0|127\.0\.0\.1"
     r"|cmd|cmd-shell|none|bin|sh|c",
     re.IGNORECASE,
 )
-_SERVER = r"(POSTGRES|MYSQL|MARIADB|MONGO|REDIS|VALKEY)\w*"
-_SERVER_PASSWORD = re.compile(rf"{_SERVER}_PASSWORD")
-_SERVER_LAYOUT = re.compile(rf"{_SERVER}_(USER|USERNAME|DB|DATABASE|INITDB_ARGS)|PGDATA")
-"""The variables of the servers' images that say where the copied data is."""
+_PORT = re.compile(r"\d{4,5}")
+_PASSWORD_NAME = re.compile(
+    r"\w*PASSWORD|(\w*_)?(PASS|PW|PIN|SALT|SECRET|(SECRET|APP|ENCRYPTION)_KEY(_BASE)?)", re.IGNORECASE
+)
+"""The variables that an app or a server may refuse to start without."""
+_SETTING_NAME = re.compile(
+    r"(POSTGRES|MYSQL|MARIADB|MONGO|REDIS|VALKEY)\w*_(USER|USERNAME|DB|DATABASE|INITDB_ARGS)|PGDATA"
+    r"|TZ|LANG|LC_ALL|PATH|PYTHONPATH|DJANGO_SETTINGS_MODULE|FLASK_APP|SPRING_PROFILES_ACTIVE"
+    r"|\w+_(ENV|DRIVER|ENGINE|LOCALE|TIME_?ZONE)"
+)
+"""The variables that say where the copied data is, or which code runs, and how."""
+_BASE64 = "base64:"
+"""Laravel's keys begin with this."""
 _REQUIRED = re.compile(r"\$\{(\w+):?\?")
 _DEFAULT = re.compile(r"\$\{(\w+):?-([^$}]*)\}")
 _REFERENCES = ("labels", "volume_labels", "registry_auth", "bundle")
@@ -49,9 +58,9 @@ class ValueFilter:
         self.withheld: set[str] = set()
         written = _read_compose_files(content)
         env = [entry.partition("=")[::2] for spec in content.services for entry in spec.task.container.env]
-        layout = (value for name, value in env if _SERVER_LAYOUT.fullmatch(name))
+        named = (value for name, value in env if _SETTING_NAME.fullmatch(name))
         settings = (text for spec in content.services for text in list_settings(spec))
-        self._words = _list_words([written, re.sub(r"\\\w", " ", written), *layout, *settings])
+        self._words = _list_words([written, re.sub(r"\\\w", " ", written), *named, *settings])
         from_env_files = {name: value for name, value in env if name not in self._words}
         self._variables = from_env_files | read_variables(content)
         self._names = {value: name for name, value in self._variables.items() if name not in given}
@@ -61,14 +70,14 @@ class ValueFilter:
         generated = (
             self._variables.get(name, "") for name in sources.recipe_variables + sources.generated_variables
         )
-        self._renew_passwords(
-            {*secrets, *generated, *(v for name, v in env if _SERVER_PASSWORD.fullmatch(name))}
-        )
+        passwords = (v for name, v in (*env, *self._variables.items()) if _PASSWORD_NAME.fullmatch(name))
+        self._renew_passwords({*secrets, *generated, *passwords})
         self._replace_variables(written)
 
     def _renew_passwords(self, passwords: Iterable[str]) -> None:
+        """One that is a known word, such as `postgres`, stays: its other uses could not be told apart."""
         for password in passwords:
-            if not _list_words([password]) <= self._words:
+            if not all(word in self._words or _SETTING.fullmatch(word) for word in _list_words([password])):
                 new = self._make_value(password)
                 self._new |= {password: new, quote(password, safe=""): new}
 
@@ -127,6 +136,9 @@ class ValueFilter:
             for part in self._split(text)
         )
 
+    def convert_variables(self, values: Mapping[str, str]) -> dict[str, str]:
+        return {name: self._convert_entry(f"{name}={v}").partition("=")[2] for name, v in values.items()}
+
     def convert_file(self, text: str) -> str | None:
         """Return a config's content for the copy, or None if it may hold a value that is not known."""
         return self.replace_known(text) if self._is_plain(text) else None
@@ -149,10 +161,12 @@ class ValueFilter:
         return all(map(self._is_plain_word, _list_words(rest)))
 
     def _is_plain_word(self, word: str) -> bool:
-        return word in self._words or bool(_SETTING.fullmatch(word))
+        return word in self._words or bool(_SETTING.fullmatch(word) or _PORT.fullmatch(word))
 
     def _make_value(self, old: str) -> str:
         """Return random text that fits where `old` does: a key often needs its length, in hex or base64."""
+        if old.startswith(_BASE64):
+            return _BASE64 + self._make_value(old.removeprefix(_BASE64))
         body = old.rstrip("=")
         alphabet = (
             "0123456789abcdef" if set(body) <= set(string.hexdigits) else string.ascii_letters + string.digits

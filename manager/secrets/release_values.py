@@ -1,7 +1,9 @@
 """Reads the values that a stack's variables have, wherever they came from. Does no I/O."""
 
-from collections.abc import Iterable
+import posixpath
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
+from pathlib import PurePosixPath
 
 from manager.core.factory import ObjectFactory
 from manager.core.sealed import inputs_of, unpack
@@ -10,8 +12,8 @@ from pyswarm import sops
 from pyswarm.api import RevisionContent, StackSources
 from pyswarm.objects import Config, Secret
 from pyswarm.rules.stacks.revisions import files_revision
-from pyswarm.specs import base_name
-lazy from compose.recorded_values import values_in
+from pyswarm.specs import Mount, base_name
+lazy from compose.recorded_values import parse_env_file, values_in
 
 
 def read_running_files(view: View, factory: ObjectFactory, stack: str) -> RevisionContent:
@@ -28,6 +30,21 @@ def read_variables(content: RevisionContent) -> dict[str, str]:
     overriding = environment.keys() & set(sources.stored_variables) - sources.variables.keys()
     values |= {name: environment[name] for name in overriding}
     return {name: value for name, value in values.items() if name not in sources.secret_variables}
+
+
+def list_mounted_env_files(
+    content: RevisionContent, mounts: Sequence[Mount]
+) -> Iterator[tuple[str, str, dict[str, str]]]:
+    """Yield each env file that the deploy has read and that a relative bind shows: its path there, name and values."""
+    sources = content.sources or StackSources()
+    for file in sources.files:
+        path = PurePosixPath(posixpath.relpath(file.name, sources.directory))
+        if ".env" not in path.name and file.name not in sources.env_files:
+            continue
+        for mount in mounts:
+            shows_file = mount.project_path and path.is_relative_to(mount.project_path)
+            if shows_file and (values := parse_env_file(file, sources.variables)):
+                yield str(mount.target / path.relative_to(mount.project_path)), file.name, values
 
 
 def read_secret_variables(view: View, factory: ObjectFactory, content: RevisionContent) -> dict[str, str]:

@@ -5,6 +5,7 @@ from dataclasses import replace
 
 import pytest
 
+from compose import dotenv
 from pyswarm.api import CopyStackRequest
 from pyswarm.errors import Conflict, NotFound
 from pyswarm.identity.stack_names import stack_of
@@ -104,6 +105,39 @@ def test_a_copy_has_settings_and_passwords_of_its_own_but_no_value_of_the_origin
     assert not [value for value in ("of-production", "live-payment", "0123456789", session) if value in text]
     assert {"DB_PASSWORD", "MAILER", "PAYMENT_KEY", "SESSION", "SIGNING_KEY"} <= set(plan.withheld_variables)
     assert plan.withheld_files == ("config shop_settings", "secret shop_token")
+
+
+def test_an_app_starts_on_what_its_copy_gets_from_an_env_file(swarm, project):
+    kept = {
+        "TZ": "Europe/Berlin",
+        "DJANGO_SETTINGS_MODULE": "site.settings.live",
+        "DB_CONNECTION": "pgsql",
+        "REQUIRE_PASSWORD": "true",
+        "POSTGRES_PASSWORD": "postgresql",
+        "DATABASE_URL": "postgresql://db:5432",
+    }
+    renewed = {"SECRET_KEY": "signs-sessions", "APP_KEY": "base64:bWFkZSB1cA==", "ADMIN_PIN": "4711"}
+    (project / ".env").write_text(dotenv.render(kept | renewed))
+    write(project, {"web": service(env_file=".env"), "db": service()}, name="shop")
+    deploy(swarm)
+    assert set(copy(swarm).withheld_variables) == renewed.keys()
+    env = read_env(swarm, "probe_web")
+    assert kept.items() <= env.items() and env["APP_KEY"].startswith("base64:")
+    assert all(env[name] not in ("", value) for name, value in renewed.items())
+
+
+@pytest.mark.parametrize("bind", ["./.env:/app/.env:ro", ".:/app:ro"])
+def test_a_mounted_env_file_has_the_copys_values(swarm, project, bind):
+    (project / ".env").write_text(DOTENV)
+    db = service(environment={"POSTGRES_USER": "$DB_USER", "POSTGRES_PASSWORD": "$DB_PASSWORD"})
+    write(project, {"web": service(volumes=[bind]), "db": db}, name="shop")
+    deploy(swarm)
+    assert "PAYMENT_KEY" in copy(swarm).withheld_variables
+    container, (text,) = specs(swarm)["probe_web"].task.container, read_files(swarm)
+    assert [file.target for file in container.secrets] == ["/app/.env"]
+    assert "/app/.env" not in [mount.target for mount in container.mounts]
+    assert f"DB_PASSWORD={read_env(swarm, 'probe_db')['POSTGRES_PASSWORD']}\n" in text.decode()
+    assert b"PAYMENT_KEY=" in text and b"live-payment" not in text and b"of-production" not in text
 
 
 def test_the_advised_commands_pass_values_on(shop):
