@@ -20,6 +20,7 @@ from manager.auth import counts, directories, previews, privileges, quotas, rese
 from manager.auth.claims import ClaimCheck
 from manager.core.built_in import DEFAULT_NETWORK
 from manager.core.state import Changed, View, named_volumes
+from manager.mounts.anonymous_places import list_anonymous_places
 from manager.secrets.backup_secrets import meant_for_backups
 from pyswarm.api import DeployRequest
 from pyswarm.docker.labels import LENT_TO, is_lent_to
@@ -412,13 +413,17 @@ def _authorize_domains(view: View, before: Object | None, after: Service) -> Non
 
 
 def _is_named_by_managers(view: View, obj: Object) -> bool:
-    """Return whether this is a scratch volume, a removal's restore point, or a removed volume that comes back."""
+    """Return whether this is a scratch volume, a removal's restore point, a removed volume that comes back, or an
+    anonymous volume for another stack's data."""
     if not isinstance(obj, Volume):
         return False
     stack = view.stack(stack_of(obj))
-    removed = {entry.name for point in stack.restore_points for entry in point.volumes if entry.owner}
-    removed.update(kept.original.name for kept in stack.members(Volume) if kept.original)
-    return obj.is_scratch or bool(obj.original) or obj.spec.name in removed
+    names = {entry.name for point in stack.restore_points for entry in point.volumes if entry.owner}
+    names.update(kept.original.name for kept in stack.members(Volume) if kept.original)
+    replacement = (view.get(Volume, obj.id) or obj).replacement  # it is begun after the record is made
+    if replacement and (source := replacement.source_stack):
+        names.update(place.spec.name for place in list_anonymous_places(view, stack_of(obj), source))
+    return obj.is_scratch or bool(obj.original) or obj.spec.name in names
 
 
 def _authorize_owners(view: View, spec: ServiceSpec, used: Iterable[_Lendable]) -> None:

@@ -1,26 +1,21 @@
 """Finds the volumes of two stacks that stand for each other, by name or by where they are mounted. Does no I/O."""
 
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
 from typing import NamedTuple
 
 from manager.core.planner import Transaction
 from manager.core.state import View
 from manager.data.restore_points.removal import delete_volume
 from manager.mounts import replica_volumes
-from pyswarm.identity.stack_names import member_key, member_name, stack_of
-from pyswarm.identity.workloads import keeps_anonymous_volumes
+from manager.mounts.anonymous_places import list_anonymous_places
+from pyswarm.identity.stack_names import member_key, stack_of
 from pyswarm.objects import SLOT_OF_LABEL, Service, Volume
 from pyswarm.objects.anonymous_volumes import (
     clean_path,
-    generated_name,
-    is_anonymous,
     is_within,
-    may_declare,
-    renewal_count,
 )
 from pyswarm.rules.volumes.directories import written_path
-from pyswarm.rules.volumes.volume_owners import display_name, inherited_volume, with_owner
+from pyswarm.rules.volumes.volume_owners import display_name, with_owner
 from pyswarm.rules.volumes.volume_titles import bound_path
 
 
@@ -62,23 +57,6 @@ def _list_places(view: View, volume: Volume) -> Iterator[_Place]:
                 yield place._replace(subpath=clean_path(path.removeprefix(volume.node_path)))
             elif mount.source == name and not mount.read_only:
                 yield place._replace(subpath=clean_path(mount.volume_subpath))
-
-
-def list_anonymous_places(view: View, stack: str, source: str) -> Iterator[Volume]:
-    """Yield a record, without an id, for each anonymous volume of the source that the stack's services would mount.
-
-    A service's own gets a record only once it has written there, which a Redis may never have done."""
-    for owner in filter(None, (volume.owner for volume in view.stack(source).members(Volume))):
-        service = view.service_named(member_name(stack, member_key(source, owner.service)))
-        if service is None or stack_of(service) != stack or not keeps_anonymous_volumes(service.spec):
-            continue
-        container, tasks = service.spec.task.container, view.tasks_of_service(service.id)
-        covered = {clean_path(mount.target) for mount in container.mounts if not is_anonymous(mount)}
-        is_declared = not tasks or any(may_declare(task, owner.path) for task in tasks)
-        if is_declared and owner.path not in covered and 0 < owner.slot <= max(service.replicas, 1):
-            own = replace(owner, service=service.spec.name, renewed=renewal_count(container.labels))
-            name = generated_name(f"{service.id} {own.replica} {own.renewed}", own.path)
-            yield inherited_volume(name, stack, own)
 
 
 def assign_owners(tx: Transaction, stack: str, source: str, created: Sequence[str]) -> None:

@@ -38,6 +38,7 @@ from pyswarm.objects import DatabaseUpgrade, Replacement, Service, Volume, Volum
 from pyswarm.objects.anonymous_volumes import clean_path
 from pyswarm.plumbing.printable import plain
 from pyswarm.rules import validate
+from pyswarm.rules.stacks.previews import restricted_volume
 from pyswarm.rules.tasks.states import live, lost
 from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.rules.volumes.volume_state import is_committed
@@ -177,6 +178,8 @@ def _create_volume(tx: Transaction, subject: Subject, name: str, request: Replac
         origin = {key: text for key, text in request.labels.items() if key in (KEPT_SOURCE, KEPT_PATH)}
         labels |= {BACKUP_LABEL: "false", **origin}
     spec = VolumeSpec(name=name, labels=labels)
+    if tx.view.stack(subject.stack).preview:
+        spec = restricted_volume(spec)
     validate.volume(spec)
     tx.put(Volume(id=tx.view.new_id(), spec=spec, node_id=node and query.find(tx.view, "node", node).id))
 
