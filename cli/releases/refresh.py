@@ -78,7 +78,7 @@ def _show_plan(plan: RefreshPlan, request: PlanRefreshRequest) -> None:
         ("Stops {} for the switch, once the data is ready.", plan.stopped),
         ("Runs the migration of {}.", plan.migrating),
         (
-            "Runs the scrub of {}. Until that has succeeded, only databases and `pre_deploy` run.",
+            "Runs the scrub of {}. Until that has succeeded, only databases and migrations run.",
             plan.scrubbing,
         ),
         ("Runs {} on the copy.", plan.running),

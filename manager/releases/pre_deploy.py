@@ -10,7 +10,6 @@ from manager.mounts import one_offs
 from manager.releases.views import RevisionProgress, updated
 from manager.services.desired import new_service, update_service
 from manager.stacks import leftovers
-from manager.tasks.unscrubbed import find_hold
 from pyswarm.api import DeployAction, DeployResponse
 from pyswarm.identity.one_off import ONE_OFF_LABEL, one_off
 from pyswarm.identity.workloads import recorded_stack
@@ -87,8 +86,8 @@ def start(tx: Transaction, revision: StackRevision, specs: Sequence[ServiceSpec]
     recorded.
 
     The command belongs to a service whose dependencies may not exist yet. On a first deploy, for example, a migration
-    has no database. Missing dependencies are therefore created too, and stopped ones are started, unless they must wait
-    for another `pre_deploy` command."""
+    has no database. Missing dependencies are therefore created too, and stopped ones are started in their present
+    version, unless they must wait for another `pre_deploy` command."""
     by_name = {spec.name: spec for spec in specs}
     progress = RevisionProgress.of(revision)
     service = by_name[progress.commands[0]]
@@ -102,7 +101,7 @@ def start(tx: Transaction, revision: StackRevision, specs: Sequence[ServiceSpec]
     held = missing.intersection(progress.commands)
     early = sorted(name for name in missing - held if not held & _dependencies(by_name, name).keys())
     for stopped in filter(None, map(existing.get, early)):
-        update_service(tx, stopped, by_name[stopped.spec.name])
+        update_service(tx, stopped, replace(stopped.spec, stopped=False))
     started = tuple(new_service(tx, by_name[name]).id for name in early if existing[name] is None)
     leftovers.start_after_removed(tx, started)
     suffix = f"pre-deploy-{revision.number}-{len(progress.commands)}"
@@ -120,13 +119,9 @@ def start(tx: Transaction, revision: StackRevision, specs: Sequence[ServiceSpec]
 def describe_job(
     view: View, service: ServiceSpec, specs: Sequence[ServiceSpec], suffix: str, command: Sequence[str]
 ) -> ServiceSpec:
-    """Return the job for a command of the service. It waits for those of its dependencies that exist and may run."""
+    """Return the job for a command of the service. It waits for those of its dependencies that exist."""
     dependencies = _dependencies({spec.name: spec for spec in specs}, service.name).values()
-    awaited = tuple(
-        replace(dependency, restart=False)
-        for dependency in dependencies
-        if (other := view.service_named(dependency.service)) and not find_hold(view, other)
-    )
+    awaited = tuple(replace(each, restart=False) for each in dependencies if view.service_named(each.service))
     job = replace(one_off(service, suffix, command), depends_on=awaited)
     # The command gets the volumes that the new version will get, also those that have outlasted `stack rm`.
     current = view.service_named(service.name) or Service(id="")

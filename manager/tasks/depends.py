@@ -147,6 +147,8 @@ def _unmet(view: View, dep: Dependency) -> Reason | None:
         return None
     if not dep.required and failed(view, service, dep):
         return None
+    if find_hold(view, service):  # it starts only after the scrub, for which its dependent is needed
+        return None
     return reason(Code.DEPENDENCY_UNMET, service=dep.service, condition=_CONDITIONS[dep.condition])
 
 

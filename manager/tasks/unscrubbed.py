@@ -8,6 +8,7 @@ from pyswarm.identity.workloads import ONE_OFF, workload_of
 from pyswarm.objects import Reason, Service
 from pyswarm.rules.data.contents import contents_of_service, server_contents
 from pyswarm.rules.data.versions import server_of
+from pyswarm.rules.services.steps import find_steps
 from pyswarm.rules.tasks.states import is_job
 from pyswarm.rules.volumes.volume_writers import list_own_words
 from pyswarm.specs import ServiceSpec
@@ -22,7 +23,8 @@ def find_hold(view: View, service: Service) -> Reason | None:
     volumes = view.unscrubbed_volumes(stack_of(service))
     if not volumes or _prepares_data(view, service.spec):
         return None
-    if is_database_server(view, service) and not opens_node_ports(service.spec):
+    is_needed = is_database_server(view, service) or _migrates_for_scrub(view, service.spec)
+    if is_needed and not opens_node_ports(service.spec):
         return None
     scrub = volumes[0].scrub
     return (scrub and scrub.failure) or reason(Code.WAITING_FOR_SCRUB)
@@ -42,6 +44,16 @@ def opens_node_ports(spec: ServiceSpec) -> bool:
     """Return whether the service has ports that, unlike those of the routing mesh, are open whenever it runs."""
     is_published = any(port.publish_mode == "host" for port in spec.endpoint.ports)
     return is_published or spec.task.container.network_mode == "host"
+
+
+def _migrates_for_scrub(view: View, spec: ServiceSpec) -> bool:
+    """Return whether this is a step that a service with a scrub awaits, itself or through others."""
+    dependents = list(view.services_depending_on(spec.name))
+    if spec.name not in find_steps(service.spec for service in dependents):
+        return False
+    for dependent in dependents:
+        dependents += [s for s in view.services_depending_on(dependent.spec.name) if s not in dependents]
+    return any(service.spec.scrub for service in dependents)
 
 
 def _prepares_data(view: View, spec: ServiceSpec) -> bool:

@@ -74,6 +74,27 @@ def test_the_scrub_follows_the_migration_and_all_else_follows_the_scrub(stage):
     assert not scrubs.list_jobs(stage.view, "staging") and list(groups_to_back_up(stage.view))
 
 
+def test_the_scrub_follows_the_steps_that_its_service_awaits(stage):
+    for name in ("migrate", "export"):
+        stage.do(f"create {name} image=web:1 restart.condition=none")
+        step = stage.view.service_named(name)
+        stage._put(replace(step, spec=replace(step.spec, labels=STAGING)))
+    change(stage, "migrate", depends_on=(Dependency(service="worker"),))
+    for name, step in (("web", "migrate"), ("import", "export")):
+        stage.do("tick 60", f"complete {step}.1")
+        change(
+            stage, name, depends_on=(Dependency(service=step, condition="service_completed_successfully"),)
+        )
+    replace_data(stage)
+    assert list_running(stage) == {"db", "migrate"}
+
+    stage.do("complete migrate.1", "tick 10")
+    assert list_running(stage) == {"db", due(stage).job}
+
+    stage.do(f"complete {due(stage).job}.1", "tick 10")
+    assert list_running(stage) == {"db", "web", "worker", "export"}
+
+
 def test_after_a_failed_migration_nothing_starts(stage):
     change(stage, "web", pre_deploy=("migrate",))
     replace_data(stage)
