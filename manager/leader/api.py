@@ -99,7 +99,7 @@ def control_handlers(parts: LeaderParts) -> Handlers:
         parts.info.node_id,
     )
     refreshes = RefreshService(controller, clock, permissions, factory, dispatcher.broker, catalog)
-    copies = CopyService(controller, clock, permissions, factory, pinning, catalog)
+    copies = CopyService(controller, clock, permissions, factory, pinning, catalog, dispatcher.broker)
     previews = PreviewService(controller, permissions)
     channels = ChannelService(controller, factory)
     usage = UsageService(controller, permissions, dispatcher.stats, dispatcher.usage_history)

@@ -6,6 +6,7 @@ from functools import partial
 
 from manager.auth.permissions import Permissions
 from manager.auth.previews import refuse_if_removed
+from manager.core.broker import LogBroker
 from manager.core.controller import Controller
 from manager.core.factory import ObjectFactory
 from manager.core.planner import Transaction
@@ -16,6 +17,8 @@ from manager.releases import deploys
 from manager.releases.copies.deploys import plan_deploy, read_code, read_release
 from manager.releases.copies.domain_checks import require_domains
 from manager.releases.handlers.pinning import ImagePinning
+from manager.releases.restores.refresh_plans import Place, list_possible_places
+from manager.releases.restores.refresh_room import require_least_room
 from manager.releases.restores.restore_plans import plan_restore
 from manager.stacks import previews
 from manager.stacks.variables import check_stack_name
@@ -44,6 +47,7 @@ class CopyService:
     factory: ObjectFactory
     pinning: ImagePinning
     catalog: RestorePointCatalog
+    broker: LogBroker
 
     async def copy(self, request: CopyStackRequest, peer: Peer) -> CopyPlan:
         if request.action == "keep":
@@ -57,11 +61,22 @@ class CopyService:
             release = replace(request.release, stack=request.original)
             services, _ = await self.pinning.pinned_for_deploy(peer, release)
             request = replace(request, release=replace(release, services=tuple(services)))
-        stage = partial(self._stage, request, peer)
-        plan = await when_free(
-            self.controller, self.clock, partial(dry_run, stage) if request.action == "plan" else stage
-        )
+        if request.action == "plan":
+            plan = await self._plan(request, peer)
+        else:
+            plan = await when_free(self.controller, self.clock, partial(self._stage, request, peer))
         return replace(plan, past=past and RestorePlan(code=code, kind=past.kind, cause=past.cause))
+
+    async def _plan(self, request: CopyStackRequest, peer: Peer) -> CopyPlan:
+        def stage(tx: Transaction) -> tuple[CopyPlan, list[Place]]:
+            plan, is_admin = self._stage(request, peer, tx), self.permissions.access(tx.view, peer).everything
+            return plan, list_possible_places(
+                tx.view, request.stack, request.original, request.excluded, is_admin=is_admin
+            )
+
+        plan, places = await when_free(self.controller, self.clock, partial(dry_run, stage))
+        await require_least_room(self.controller, self.broker, request.original, places)
+        return plan
 
     def _find_present_code(self, stack: str, peer: Peer, view: View) -> RestoredCode:
         self._authorize(view, peer, stack, "copy")

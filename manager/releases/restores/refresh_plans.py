@@ -8,12 +8,14 @@ from manager import query
 from manager.core.closing import setting_as_copy
 from manager.core.state import View
 from manager.data.replacements.basis import read_basis
-from manager.data.replacements.partners import list_anonymous_places, match_volumes
+from manager.data.replacements.partners import match_volumes
 from manager.data.replacements.refreshes import list_steps
 from manager.data.replacements.targets import is_on_one_node
 from manager.data.restore_points.recording import list_binds
 from manager.data.volumes.copies import list_writers
+from manager.data.volumes.users import eligible_nodes
 from manager.mounts import replica_volumes
+from manager.mounts.anonymous_places import list_anonymous_places
 from manager.releases.contents import services_of
 from manager.releases.restores.data_plans import resolve_names
 from manager.tasks.unscrubbed import is_database_server, opens_node_ports
@@ -42,6 +44,9 @@ from pyswarm.rules.volumes.kept_data import list_ordinary, without_kept
 from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.rules.volumes.volume_writers import mounts_volume
 
+Place = tuple[Volume, tuple[str, ...]]
+"""A volume, and the ids of the nodes that could take its copy."""
+
 
 def plan_refresh(
     view: View,
@@ -56,11 +61,7 @@ def plan_refresh(
     """Return the plan. `past` says what a restore of the source would use. Raises Invalid or Conflict."""
     if view.unscrubbed_volumes(source):
         raise Conflict(f"the data of stack {source} is not scrubbed yet: see `pyswarm status {source}`")
-    offered = [v for v in _list_used(view, source, is_admin) if v.node_id or not is_on_one_node(v)]
-    offered += list_external(view, source) if is_admin else ()
-    own = _list_used(view, stack, is_admin)
-    places = {display_name(volume): volume for volume in list_anonymous_places(view, stack, source)}
-    own += [volume for title, volume in places.items() if title not in map(display_name, own)]
+    own, offered = _list_candidates(view, stack, source, is_admin)
     partners = match_volumes(view, own, offered)
     known = {volume.spec.name: volume for volume in (*own, *offered)}
     wanted, unwanted = resolve_names(stack, only, known), resolve_names(stack, excluded, known)
@@ -111,6 +112,33 @@ def plan_refresh(
         running=tuple(s.spec.name for s in services if not (is_job(s) or s.spec.stopped)),
         is_closed=setting_as_copy(view, stack, source).is_closed or view.stack(stack).closure is not None,
     )
+
+
+def list_possible_places(
+    view: View, stack: str, source: str, excluded: Sequence[str], *, is_admin: bool
+) -> list[Place]:
+    """Return each volume of the source that a new stack would get."""
+    own, offered = _list_candidates(view, stack, source, is_admin)
+    partners = match_volumes(view, own, offered)
+    unwanted = resolve_names(stack, excluded, {volume.spec.name: volume for volume in (*own, *offered)})
+    places: list[Place] = []
+    for volume in own:
+        partner = partners.get(volume.spec.name)
+        if partner and is_on_one_node(partner) and {volume.spec.name, partner.spec.name}.isdisjoint(unwanted):
+            places.append((partner, tuple(node.id for node in eligible_nodes(view, [volume]))))
+    return [(partner, node_ids) for partner, node_ids in places if node_ids]
+
+
+def _list_candidates(
+    view: View, stack: str, source: str, is_admin: bool
+) -> tuple[list[Volume], list[Volume]]:
+    """Return the stack's volumes that could get data, and the source's that could give it."""
+    offered = [v for v in _list_used(view, source, is_admin) if v.node_id or not is_on_one_node(v)]
+    offered += list_external(view, source) if is_admin else ()
+    own = _list_used(view, stack, is_admin)
+    places = {display_name(volume): volume for volume in list_anonymous_places(view, stack, source)}
+    own += [volume for title, volume in places.items() if title not in map(display_name, own)]
+    return own, offered
 
 
 def _list_used(view: View, stack: str, is_admin: bool) -> list[Volume]:

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections import Counter
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 
 from manager.core.broker import LogBroker
@@ -9,10 +10,12 @@ from manager.core.controller import Controller
 from manager.core.state import View
 from manager.data.replacements.targets import choose_nodes
 from manager.data.transfers.transfer import ask_node
+from manager.releases.restores.refresh_plans import Place
 from pyswarm.api import RefreshedVolume, RefreshPlan
 from pyswarm.api.node_commands import MeasurePath, MeasureRoomForCopy, MeasureVolume
 from pyswarm.docker.human import decimal_size
 from pyswarm.errors import NoSpace, PyswarmError
+from pyswarm.host.full_disk import COPY_REMEDY
 from pyswarm.objects import Volume
 
 MEASURE_TIME = 10.0
@@ -28,25 +31,43 @@ async def require_room(controller: Controller, broker: LogBroker, plan: RefreshP
         return {volume.spec.name: volume for volume in view.volumes()}, choose_nodes(view, targets)
 
     records, nodes = await controller.read(locate)
-    needs, warnings = Counter[str](), list[str]()
+    needs = Counter[tuple[str, ...]]()
     volumes = [volume for volume in plan.volumes if volume.name in nodes]
     # The live data stands in for a backup, whose size only its repository knows.
     sources = (records.get(volume.source.kept or volume.source.name) for volume in volumes)
     sizes = await asyncio.gather(*(_measure(broker, source) for source in sources))
     for volume, size in zip(volumes, sizes, strict=True):
-        needs[nodes[volume.name]] += _estimate_need(volume, size, records[volume.name])
-    for node_id, need in sorted(needs.items()):
-        host = await controller.read(lambda view, id=node_id: view.hostname(id))
+        needs[(nodes[volume.name],)] += _estimate_need(volume, size, records[volume.name])
+    return await _require_needs(controller, broker, plan.source, needs)
+
+
+async def require_least_room(
+    controller: Controller, broker: LogBroker, source: str, places: Sequence[Place]
+) -> None:
+    """Raise NoSpace if a stack that has no nodes yet cannot fit."""
+    needs = Counter[tuple[str, ...]]()
+    sizes = await asyncio.gather(*(_measure(broker, volume) for volume, _ in places))
+    for (_, node_ids), size in zip(places, sizes, strict=True):
+        needs[node_ids] += size
+    await _require_needs(controller, broker, source, needs)
+
+
+async def _require_needs(
+    controller: Controller, broker: LogBroker, source: str, needs: Mapping[tuple[str, ...], int]
+) -> list[str]:
+    """`needs` has the bytes that each group of nodes must be able to spare together."""
+    warnings = list[str]()
+    for node_ids, need in sorted(needs.items()):
+        host = await controller.read(lambda view, ids=node_ids: " or ".join(map(view.hostname, ids)))
         try:
-            room = await ask_node(broker, node_id, MeasureRoomForCopy())
+            room = sum([max(await ask_node(broker, id, MeasureRoomForCopy()), 0) for id in node_ids])
         except PyswarmError as error:
             warnings.append(f"node {host} cannot keep the copy from displacing its restore points: {error}")
             continue
         if need > room:
             raise NoSpace(
-                f"the copy of {plan.source} needs about {decimal_size(need)} on node {host}, which can spare "
-                f"{decimal_size(max(room, 0))}: leave a volume out with --except, or free space there (see "
-                "`pyswarm system df`)"
+                f"the copy of {source} needs about {decimal_size(need)} on node {host}, which can spare "
+                f"{decimal_size(room)}: {COPY_REMEDY}"
             )
     return warnings
 

@@ -18,6 +18,7 @@ from pyswarm.api import (
 from pyswarm.api.node_commands import MeasureRoomForCopy
 from pyswarm.docker import human
 from pyswarm.errors import Invalid, NoSpace, PyswarmError
+from pyswarm.host.full_disk import COPY_REMEDY
 from pyswarm.identity.stack_names import stack_filter
 from pyswarm.objects import Reason, Service, Volume
 from pyswarm.objects.anonymous_volumes import clean_path
@@ -150,10 +151,7 @@ class _Copying:
             except PyswarmError:
                 continue  # the plan has warned of an old node, and the copy itself notices a lost one
             if room < 0:
-                raise NoSpace(
-                    f"the copy no longer fits on the node of {name}: leave a volume out with --except, or free "
-                    "space there (see `pyswarm system df`)"
-                )
+                raise NoSpace(f"the copy no longer fits on the node of {name}: {COPY_REMEDY}")
 
     async def _fill(self, scratch: Scratch) -> None:
         """The files come last, so that they have all that the databases refer to."""

@@ -94,6 +94,18 @@ def test_a_copy_that_does_not_fit_is_refused_before_it_starts(swarm, project, mo
     run(swarm, "stack restore staging --from shop --dry-run --except queue")
 
 
+def test_a_temporary_copy_that_does_not_fit_is_never_created(swarm, project, monkeypatch):
+    async def answer(broker, node_id, request):
+        return {"volume.measure": 1000, "volume.room": 1500 if node_id == home else -1}[request.verb]
+
+    deploy(swarm, project, "shop", "uploads:/uploads", "queue:/queue")
+    home = swarm.objects(lambda view: view.by_name(Volume, "shop_queue").node_id)
+    monkeypatch.setattr("manager.releases.restores.refresh_room.ask_node", answer)
+    assert "needs about 2" in run(swarm, "stack copy shop probe", 1)
+    assert not swarm.objects(lambda view: view.stack("shop").previews)
+    run(swarm, "stack copy shop probe --dry-run --except queue")
+
+
 def test_swapped_arguments_ask_with_the_stack_whose_data_is_replaced(swarm, project, monkeypatch):
     for stack in "shop", "staging":
         deploy(swarm, project, stack, "uploads:/uploads")
