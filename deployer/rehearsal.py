@@ -12,10 +12,10 @@ from pyswarm.api import CopyPlan, CopyStackRequest, DeployRequest
 from pyswarm.errors import PyswarmError, Unavailable
 from pyswarm.identity.stack_names import member_name, preview_stack_name, stack_filter
 from pyswarm.objects import StackRevision
-from pyswarm.operations.copies.temporary import fill_copy, plan_copy
+from pyswarm.operations.copies.temporary import discard_copy, fill_copy, plan_copy
 from pyswarm.operations.copies.wording import describe_withheld
 from pyswarm.operations.volumes import events as data_events
-from pyswarm.plumbing.concurrency import run_concurrently, unbroken
+from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.plumbing.printable import plain_lines
 from pyswarm.remote import releases
 from pyswarm.remote.wait import NotConverged
@@ -77,8 +77,7 @@ async def _filled_copy(
             await fill_copy(client, request, created, report)
             yield
     finally:
-        with suppress(PyswarmError):  # it expires, or was never created
-            await unbroken(client.remove_stack(request.stack, only_preview=True))
+        await discard_copy(client, request.stack)
 
 
 async def _renew(client: Client, request: CopyStackRequest) -> None:
@@ -115,7 +114,7 @@ async def _measure_migration(client: Client, revision: StackRevision, release: D
     runs = [
         task
         for task in await client.tasks(of_copy)
-        if task.service_name in steps and revision.started_at <= task.status.started_at <= ended_at(task)
+        if task.service_name in steps and revision.applied_at <= task.status.started_at <= ended_at(task)
     ]
     if runs:
         durations.append(max(map(ended_at, runs)) - min(task.status.started_at for task in runs))

@@ -64,7 +64,8 @@ async def copy(
         return
     async with showing_steps() as show:
         await copy_stack(client, request, plan, show)
-    await show_outcome(client, name, f"{name} is a copy of {original}", brief=True)
+    kind = "scrubbed copy" if plan.scrubbing else "copy"
+    await show_outcome(client, name, f"{name} is a {kind} of {original}", brief=True)
     for line in wording.advise(plan, name):
         warn(line)
 

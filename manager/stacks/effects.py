@@ -32,6 +32,10 @@ def describe_previews(staged: Staged) -> Iterator[Draft]:
             source.id == preview.stack for source in staged.deleted(GitSource)
         ):
             yield Draft("stays", "Its branch, whose next push makes a new preview")
+    for stack in sorted(staged.removed_stacks):
+        for kept in (copy for copy in staged.view.stack(stack).previews if copy.state == "active"):
+            text = f"The copy {kept.stack}. To remove it, run `pyswarm stack rm {kept.stack}`"
+            yield Draft("stays", mention_stack(kept.stack, text))
 
 
 def describe_removed_members(staged: Staged) -> Iterator[Draft]:

@@ -1,11 +1,13 @@
 """Creates previews, keeps their settings, and begins their removal. The callers check the user's role."""
 
 import itertools
+import math
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace
 
 from manager.core.closing import close_as_copy
+from manager.core.free_names import RemovalPending
 from manager.core.planner import Transaction
 from manager.core.state import View
 from manager.stacks import changes
@@ -117,6 +119,13 @@ def open_copy(
         raise Invalid(f"stack {stack} is itself a copy of {preview.of}: copy that stack instead")
     if not 1 <= lifetime <= MAX_LIFETIME:
         raise Invalid("a copy's lifetime must be from 1s to 3650d")
+    if (earlier := tx.view.stack(name).preview) and earlier.of == stack:
+        if earlier.state == "active":
+            raise Conflict(f"the name {name} is in use: choose another, or run `pyswarm stack rm {name}`")
+        raise RemovalPending(
+            f"an earlier copy named {name} is still being removed: choose another name",
+            lambda view: view.stack(name).preview is None,
+        )
     # Variables that were stored for this name beforehand are the caller's own only if her role covers the name.
     variables = tx.view.stack(name).variables
     is_prepared = variables and not variables.left and tx.operates(name)
@@ -212,8 +221,8 @@ def remove(tx: Transaction, preview: Preview) -> DeployResponse:
 
 
 def remove_all(tx: Transaction, stack: str) -> list[Preview]:
-    """Remove a stack's previews, with their settings and permissions. Returns the previews."""
-    previews = record_of(tx.view, stack).active
+    """Remove a stack's previews, with their settings and permissions, but no kept copy. Returns the previews."""
+    previews = [preview for preview in record_of(tx.view, stack).active if math.isfinite(preview.expires_at)]
     for preview in previews:
         remove(tx, preview)
     record = record_of(tx.view, stack)

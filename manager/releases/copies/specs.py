@@ -8,6 +8,7 @@ from manager.auth import privileges
 from pyswarm.api import RevisionContent
 from pyswarm.docker.labels import LENT_TO
 from pyswarm.errors import Invalid, NotFound
+from pyswarm.host import oom_score
 from pyswarm.identity.stack_names import member_key, member_name, stack_labels
 from pyswarm.objects import Preview
 from pyswarm.rules.containers import docker_socket
@@ -108,6 +109,7 @@ class Conversion:
                 replace(s, service=self.convert_name(s.service)) for s in container.volume_sources
             ),
             shared_with=tuple(map(self.convert_name, container.shared_with)),
+            oom_score_adj=oom_score.COPY,  # otherwise the kernel would pick production's larger twin
         )
         networks = tuple(self._convert_network(spec.name, network) for network in spec.task.networks)
         spec = replace(

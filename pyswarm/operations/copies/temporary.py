@@ -9,6 +9,7 @@ from pyswarm.operations.backups.refresh import plan_refresh, refresh_stack
 from pyswarm.operations.databases.tools import find_database
 from pyswarm.operations.events import ignore
 from pyswarm.operations.volumes.events import Notice, OnEvent, Step, StepBegun
+from pyswarm.plumbing.concurrency import unbroken
 from pyswarm.remote import releases
 from pyswarm.remote.wait import NotConverged
 from pyswarm.transport.consent import Consent
@@ -25,7 +26,8 @@ async def copy_stack(
 ) -> None:
     """Create the copy, fill it, and wait until its services are healthy. Raises NotConverged if they fail.
 
-    The copy then stays until it expires, so that its logs can be read. Any other error removes it."""
+    The copy then stays until it expires, so that its logs can be read. Any other error or a cancellation
+    removes it."""
     request = replace(request, code=plan.code)
     name = request.stack
     if plan.past:
@@ -40,10 +42,14 @@ async def copy_stack(
             f"{request.original} is unchanged. See `pyswarm why {name}`, and then `pyswarm stack rm {name}`"
         )
         raise reworded(error, f"{error}\n{advice}") from None
-    except PyswarmError:
-        with suppress(PyswarmError):  # then it expires
-            await client.remove_stack(name, only_preview=True)
+    except BaseException:
+        await discard_copy(client, name)
         raise
+
+
+async def discard_copy(client: Client, stack: str) -> None:
+    with suppress(PyswarmError):  # then it expires, or was never created
+        await unbroken(client.remove_stack(stack, only_preview=True))
 
 
 async def fill_copy(client: Client, request: CopyStackRequest, created: CopyPlan, on_event: OnEvent) -> None:

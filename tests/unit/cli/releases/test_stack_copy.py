@@ -1,15 +1,17 @@
 """What the leader makes of a stack's temporary copy, and how that ends. tests/e2e fills one with real data."""
 
+import asyncio
 import subprocess
 from dataclasses import replace
 
 import pytest
 
 from compose import dotenv
-from pyswarm.api import CopyStackRequest
+from pyswarm.api import ALL_RISKS, CopyStackRequest, PlanRefreshRequest, ReplacementRequest
 from pyswarm.errors import Conflict, NotFound
 from pyswarm.identity.stack_names import stack_of
-from pyswarm.objects import Config, NodeState, Secret
+from pyswarm.objects import Config, NodeState, Secret, Volume
+from pyswarm.operations.copies import temporary
 from pyswarm.rules.stacks.generated_values import list_texts
 from tests.unit.previews import cleaning, deploy_preview, running_with_domains, write_shop
 from tests.unit.restore_points import ask, mark_stored, run
@@ -190,6 +192,18 @@ def test_a_migration_starts_the_services_that_it_needs(swarm, project):
     assert not specs(swarm)["probe_cache"].stopped and not specs(swarm)["probe_web"].stopped
 
 
+def test_a_failed_migration_leaves_a_stopped_dependency_its_version(swarm, project):
+    write(project, {"web": service(depends_on=["cache"]), "cache": service()}, name="shop")
+    deploy(swarm)
+    cache = swarm.objects(lambda view: view.service_named("shop_cache"))
+    ask(swarm, lambda client: client.amend(cache, lambda spec: replace(spec, stopped=True)))
+    before = specs(swarm)["shop_cache"].task
+    web = service(depends_on=["cache"], environment=["CRASH=1"], **{"x-pyswarm": {"pre_deploy": "migrate"}})
+    write(project, {"web": web, "cache": service(2)}, name="shop")
+    assert "pre_deploy" in run(swarm, "deploy", 1)
+    assert specs(swarm)["shop_cache"].task == before
+
+
 def test_only_the_database_runs_until_the_start_and_nothing_is_shared(shop):
     plan = copy(shop)
     web, db = specs(shop)["probe_web"], specs(shop)["probe_db"]
@@ -197,6 +211,7 @@ def test_only_the_database_runs_until_the_start_and_nothing_is_shared(shop):
     assert shop.objects(lambda view: view.stack("probe").closure).original == "shop"
     mounts = (*web.task.container.mounts, *db.task.container.mounts)
     assert [mount.type for mount in mounts if mount.source.startswith("probe_")] == ["volume"] * len(mounts)
+    assert db.task.container.oom_score_adj == 1000
     assert "agent is left out" in plan.left_out[0] and "lacks /etc/localtime" in plan.left_out[1]
     copy(shop, "start")
     assert specs(shop)["probe_db"] == db and specs(shop)["probe_web"] == replace(web, stopped=False)
@@ -243,6 +258,61 @@ def test_a_copy_is_listed_kept_and_removed_whole(shop):
         run(shop, "stack rm probe")
     assert not shop.objects(lambda view: [obj for obj in view.objects() if stack_of(obj) == "probe"])
     copy(shop)
+
+
+def test_a_copy_gets_the_data_of_an_anonymous_volume(swarm, project):
+    write(project, {"cache": service(volumes=["/data"])}, name="shop")
+    deploy(swarm)
+    report_content(swarm, "shop_cache", "/data", written_volumes=("/data",))
+    mark_stored(swarm)
+    copy(swarm)
+    plan = ask(swarm, lambda client: client.plan_refresh(PlanRefreshRequest(stack="probe", source="shop")))
+    [name] = (volume.name for volume in plan.volumes)
+    request = ReplacementRequest(id="first000", stack="probe")
+    begin = replace(request, action="begin", volumes=(name,), source_stack="shop")
+    ask(swarm, lambda client: client.replacement(begin))
+    swarm.wait_for(lambda view: view.by_name(Volume, name).replacement.state == "open" or None)
+    commit = replace(request, action="commit", accepted_risks=(ALL_RISKS,))
+    ask(swarm, lambda client: client.replacement(commit))
+    assert swarm.objects(lambda view: view.by_name(Volume, name).owner.service) == "probe_cache"
+
+
+def test_an_interrupted_copy_is_removed(shop, monkeypatch):
+    async def interrupt(*_):
+        raise asyncio.CancelledError
+
+    async def make(client):
+        request = CopyStackRequest(stack="probe", original="shop")
+        with pytest.raises(asyncio.CancelledError):
+            await temporary.copy_stack(client, request, await temporary.plan_copy(client, request))
+
+    monkeypatch.setattr(temporary, "fill_copy", interrupt)
+    ask(shop, make)
+    assert shop.objects(lambda view: view.stack("probe").preview).state == "removing"
+
+
+def test_the_name_of_an_earlier_copy_can_be_freed_as_advised(shop):
+    copy(shop)
+    assert "`pyswarm stack rm probe`" in run(shop, "stack copy shop probe", 1)
+    with cleaning(shop):
+        run(shop, "stack rm -d probe")
+        copy(shop)
+
+
+def test_a_kept_copy_outlasts_its_original(shop):
+    for name in ("probe", "other"):
+        copy(shop, stack=name)
+    run(shop, "stack keep probe")
+    assert "Kept the copy probe" in run(shop, "stack rm -d --yes shop")
+    states = shop.objects(lambda view: {each.stack: each.state for each in view.stack("shop").previews})
+    assert states == {"probe": "active", "other": "removing"}
+
+
+def test_the_outcome_says_that_a_copy_is_scrubbed(swarm, project):
+    write(project, {"web": service(**{"x-pyswarm": {"scrub": "anonymize"}})}, name="shop")
+    deploy(swarm)
+    assert "probe is a scrubbed copy" in run(swarm, "stack copy shop probe")
+    assert "plain is a copy" in run(swarm, "stack copy shop plain --no-scrub")
 
 
 def test_a_copy_expires(shop):
