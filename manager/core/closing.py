@@ -92,6 +92,13 @@ def return_former_setting(tx: Transaction, stack: str) -> None:
         tx.put(replace(record, copy=record.former_copy, former_copy=None))
 
 
+def close_if_former(tx: Transaction, stack: str, written_at: float) -> None:
+    """Note that a volume of the stack gets earlier data. What is older than all its volumes is a removed stack's."""
+    volumes = list_ordinary(tx.view.stack(stack).members(Volume))
+    if all(written_at < volume.meta.created_at for volume in volumes):
+        return_former_setting(tx, stack)
+
+
 def store_setting(tx: Transaction, stack: str, setting: CopySetting) -> None:
     record = tx.view.get(StackOrder, stack) or StackOrder(id=stack)
     if record.copy != setting:

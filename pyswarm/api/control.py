@@ -211,7 +211,7 @@ class UpdateRequest(Message):
     accepted_risks: tuple[str, ...] | None = None
     """As in CreateRequest."""
     backup_time: float = 0.0
-    """For a volume restore: when the backup was made, if the client knows. Only the risks depend on it."""
+    """For a volume restore: when the backup was made, if the client knows. It tells which release wrote the data."""
     backup_group: tuple[str, ...] = ()
     """For a volume restore: the group that the backup has recorded, if any. It is restored instead of the volume's
     present group."""

@@ -2,7 +2,7 @@
 
 from manager import query
 from manager.auth.rbac import Access
-from manager.core.closing import close_if_foreign
+from manager.core.closing import close_if_foreign, close_if_former
 from manager.core.planner import Transaction
 from manager.data.replacements import swaps
 from manager.data.requests import changes
@@ -59,6 +59,8 @@ def _is_target(tx: Transaction, volume: Volume, node: str) -> bool:
 def _pass_data(tx: Transaction, source: Volume | None, target: Volume, access: Access) -> None:
     if source and stack_of(source) != stack_of(target):
         access.authorize_data(stack_of(source))
+    elif source and is_kept(source):
+        close_if_former(tx, stack_of(target), source.kept_at)
     close_if_foreign(tx, source, target)
 
 
@@ -66,6 +68,8 @@ def _restore(tx: Transaction, volume: Volume, request: UpdateRequest, access: Ac
     if source := BackupReference.parse(request.snapshot).volume:
         access.authorize_backups(tx.view, source)
         _pass_data(tx, tx.view.by_name(Volume, source), volume, access)
+    elif not volume.is_scratch:
+        close_if_former(tx, stack_of(volume), request.backup_time)
     return changes.restore_volume(
         tx,
         volume,

@@ -145,8 +145,8 @@ def test_an_operator_of_the_copy_alone_cannot_take_its_data_to_another_stack(swa
 
 
 def test_its_ports_are_not_shown_as_addresses_to_visit(swarm, project):
-    write(project, {"web": service(ports=["8000:80"])})
-    assert ":8000 (closed)" in flat(swarm("stack", "deploy", "--accept", "all", "staging"))
+    deploy(swarm, project, "staging", ports=["8000:80"])
+    assert ":8000 (closed)" in flat(swarm("status", "staging", code=None))
 
 
 def test_a_copied_volume_closes_its_new_stack_but_never_the_original(swarm, project):
@@ -171,6 +171,19 @@ def test_a_new_stack_of_its_name_is_closed_only_if_it_has_the_data(swarm, projec
     assert closure(swarm) == expected
     swarm._call(lambda tx: closing.return_former_setting(tx, "staging"))
     assert closure(swarm) == CLOSED
+
+
+@pytest.mark.parametrize("is_old", [True, False])
+def test_a_new_stack_of_its_name_closes_when_a_volume_gets_the_old_data_back(swarm, project, is_old):
+    swarm("stack", "rm", "--detach=false", "--volumes", "staging")
+    swarm("stack", "deploy", "-d", "staging")
+
+    def restore(tx):
+        volume = tx.view.by_name(Volume, "staging_data")
+        closing.close_if_former(tx, "staging", volume.meta.created_at + (-1 if is_old else 1))
+
+    swarm._call(restore)
+    assert closure(swarm) == (CLOSED if is_old else None)
 
 
 @pytest.mark.parametrize("setting", [{"privileged": True}, {"cap_add": ["NET_ADMIN"]}])
