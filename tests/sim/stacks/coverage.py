@@ -86,7 +86,6 @@ COMMANDS_LEFT_OUT = {
     "it is another name for a command that is generated": "deploy, swarm backup",
     _TRUST: "ca, unlock, unlock-key, join-token, swarm ca, swarm unlock, swarm unlock-key, swarm join-token",
     "it needs a proxy, an ACME server or a DNS provider; `tests.sim.dns` has the last": "domain, stack maintenance",
-    "it changes packet filters and proxies, which the simulated nodes lack": "stack open, stack close",
     "it needs a container's real processes and files": "exec, task exec, cp, kill, run, container, database",
     "it works through the local agent's socket and real images": "compose",
     "it needs a node's real image store": "image, build, import, load, pull, push, rmi, tag, system prune",
@@ -157,6 +156,7 @@ FLAGS_LEFT_OUT = {
     },
     "no step has been written for it": {
         "backup": "every off",
+        "stack close": "from",
         "stack env set": "previews copies",
         "stack env unset": "deploy previews copies",
         "preview rm": "detach",
