@@ -24,8 +24,14 @@ def close_if_foreign(tx: Transaction, source: Volume | None, target: Volume) -> 
     """Close the stack of a volume that gets the data of another stack's. The data of a removed stack only moves,
     unless it was a closed copy's."""
     owner = tx.view.stack(stack_of(source) if source else "")
-    if stack_of(target) and (owner.revisions or owner.copy_setting.is_closed):
-        close_as_copy(tx, stack_of(target), owner.name)
+    stack = stack_of(target)
+    if stack in ("", owner.name) or not (owner.revisions or owner.copy_setting.is_closed):
+        return
+    close_as_copy(tx, stack, owner.name)
+    setting, services = tx.view.stack(stack).copy_setting, tx.view.stack(stack).members(Service)
+    # It may have been opened because its data is scrubbed, and only a refresh runs the scrub.
+    if setting.original == owner.name and any(service.spec.scrub for service in services):
+        store_setting(tx, stack, replace(setting, is_open=False))
 
 
 def setting_as_copy(view: View, stack: str, source: str) -> CopySetting:

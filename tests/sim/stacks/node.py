@@ -126,8 +126,8 @@ class Outside:
     containers: list[Container] = field(default_factory=list)
     """Oldest first, including those that have ended."""
     preview_containers: list[Container] = field(default_factory=list)
-    scrubs: list[Container] = field(default_factory=list)
-    """Those since the staging stack was deployed."""
+    scrubs: list[Container] | None = None
+    """Those of the staging stack. None unless a refresh fills it."""
     load: float = 1.0
     """The usage of each `web` container, relative to the autoscaler's target."""
 
@@ -273,9 +273,11 @@ class Node(StackAgent):
         """A scrub runs only on a copy, and nothing else starts on the copied rows until one has succeeded."""
         task, scrubs = container.local.task, self._outside.scrubs
         if container.service.endswith("-scrub"):
-            require(container.stack == STAGING, "scrub: {} runs on data that is no copy", task)
+            require(
+                container.stack == STAGING and scrubs is not None, "scrub: {} runs without a refresh", task
+            )
             scrubs.append(container)
-        elif container.stack == STAGING and any(container.content().values()):
+        elif container.stack == STAGING and scrubs is not None and any(container.content().values()):
             require(any(scrub.completed for scrub in scrubs), "scrub: {} starts on unscrubbed rows", task)
 
     def _describe_mount(self, task: Task, path: str, record: Volume | None) -> LocalVolume:

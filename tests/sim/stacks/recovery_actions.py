@@ -112,7 +112,7 @@ def refresh_staging(team: Team, rng: Random):
         team.project, features=frozenset({"named volume"}), replicas=0, db_node=None, scrub=scrub
     )
     staging.write(directory)
-    team.outside.scrubs.clear()
+    team.outside.scrubs = []
     team.must(f"stack deploy -c {directory}/compose.yml -p {STAGING}")
     served, result = team.data.served(), team.run(f"stack restore --from {STACK} {STAGING}", ADMIN)
     is_expected = (result.code == 0) == (scrub == "pass")

@@ -84,6 +84,21 @@ def test_it_lasts_through_deploys_and_status_says_how_to_open_it(swarm, project)
     assert closure(swarm) is None, "a later refresh leaves it open"
 
 
+@pytest.mark.parametrize(("scrub", "expected"), [({}, None), ({"scrub": "clean"}, CLOSED)])
+def test_a_volume_that_bypasses_the_scrub_closes_an_opened_stack(swarm, project, scrub, expected):
+    write(project, {"web": service(volumes=["data:/data"], **{"x-pyswarm": scrub})}, volumes={"data": {}})
+    swarm("stack", "deploy", "-d", "--prune", "--yes", "staging")
+    swarm("stack", "open", "staging")
+
+    def pass_data(tx):
+        closing.close_if_foreign(
+            tx, *(tx.view.by_name(Volume, name) for name in ("shop_data", "staging_data"))
+        )
+
+    swarm._call(pass_data)
+    assert closure(swarm) == expected
+
+
 def test_its_domains_admit_only_those_with_a_role_for_the_original(swarm):
     def read(view):
         web = view.service_named("staging_web")
