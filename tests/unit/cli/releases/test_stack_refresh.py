@@ -4,12 +4,15 @@ from dataclasses import replace
 
 import pytest
 
+from manager.control.streams import AgentStreams
 from manager.releases.restores.refresh_plans import plan_refresh
+from pyswarm.api.node_commands import SeedVolume
 from pyswarm.errors import Invalid
 from pyswarm.objects import DatabaseFiles, Volume
-from tests.unit.cli_manager import at_terminal
+from pyswarm.remote import node_client
+from tests.unit.cli_manager import ScriptedStreams, at_terminal
 from tests.unit.previews import running_with_domains
-from tests.unit.restore_points import mark_stored, run
+from tests.unit.restore_points import ask, mark_stored, run
 from tests.unit.service_data import DATA, POSTGRES_16, image, report_content
 from tests.unit.stack_releases import service, write
 
@@ -152,3 +155,14 @@ def test_a_database_is_dumped_if_it_fits(swarm, project, source, target, volume,
             plan()
     else:
         assert [each.database and each.database.service for each in plan().volumes] == ["staging_web", None]
+
+
+def test_a_node_hears_of_a_directory_before_a_load_is_seeded_from_it(swarm, project, monkeypatch):
+    async def refuse(broker, cluster, volumes):
+        return {volume.spec.name: Invalid("not attachable") for volume in volumes}
+
+    deploy(swarm, project, "staging", "data:/data")
+    monkeypatch.setattr(ScriptedStreams, "command", AgentStreams.command)
+    monkeypatch.setattr("manager.control.streams.attach_directories", refuse)
+    with pytest.raises(Invalid, match="not attachable"):
+        ask(swarm, lambda client: node_client.ask(client, SeedVolume(name="new", source="staging_data")))
