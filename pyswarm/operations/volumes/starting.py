@@ -15,6 +15,7 @@ from pyswarm.remote.resuming import outlast_outages
 from pyswarm.remote.wait import NotConverged, Unseen, Wait, converged
 from pyswarm.rules.data.mounts import database_sources
 from pyswarm.rules.services.convergence.progress import Progress
+from pyswarm.rules.services.steps import find_steps
 from pyswarm.rules.tasks.states import is_job
 lazy from pyswarm.client import Client
 
@@ -64,8 +65,7 @@ async def _await_scrubs(client: Client, stack: str, on_event: OnEvent) -> None:
         on_event(StepBegun(Step.SCRUBBING))
         if scrub.job:
             try:
-                job = await client.get(Service, scrub.job)
-                await converged(client, Wait(services=[job.id]), SystemClock(), Unseen())
+                await _await_job(client, scrub.job)
             except NotFound:
                 pass  # it has succeeded, or is repeated
             except NotConverged as error:
@@ -76,6 +76,13 @@ async def _await_scrubs(client: Client, stack: str, on_event: OnEvent) -> None:
         elif scrub.failure:
             raise NotConverged(scrub.failure.text)
         await client.wait_for_change(("type", "volume"))
+
+
+async def _await_job(client: Client, name: str) -> None:
+    """Raise NotConverged if the job fails, or a step without which it would wait forever."""
+    job = await client.get(Service, name)
+    steps = [await client.get(Service, step) for step in sorted(find_steps([job.spec]))]
+    await converged(client, Wait(services=[service.id for service in (*steps, job)]), SystemClock(), Unseen())
 
 
 async def _read_scrub(client: Client, stack: str) -> DueScrub | None:
@@ -109,8 +116,7 @@ async def _await_failure(client: Client, due: Mapping[str, str], on_begun: Calla
     if name := next((name for name, job in due.items() if job), None):
         on_begun(name)
         try:
-            job = await client.get(Service, due[name])
-            await converged(client, Wait(services=[job.id]), SystemClock(), Unseen())
+            await _await_job(client, due[name])
         except (NotConverged, NotFound) as error:
             return f"the pre_deploy command of {name} failed, and the next deploy runs it again: {error}"
     await asyncio.sleep(BEGIN_TIMEOUT)
