@@ -118,7 +118,7 @@ def _begin(tx: Transaction, subject: Subject, request: ReplacementRequest) -> li
     for name in created:
         _create_volume(tx, subject, name, request)
     volumes = [_find_volume(tx, subject, name, is_new=name in created) for name in names]
-    nodes = _choose_nodes(tx, subject, volumes)
+    nodes = _choose_nodes(tx, subject, volumes, created)
     service_id, stack = subject.key
     is_loan = bool(stack and request.node) and len(created) == len(names)
     used = [*names, *(request.basis.generations if request.basis else ())]
@@ -195,13 +195,17 @@ def _find_volume(tx: Transaction, subject: Subject, name: str, *, is_new: bool) 
     return give_up_if_stuck(tx, volume)
 
 
-def _choose_nodes(tx: Transaction, subject: Subject, volumes: Sequence[Volume]) -> dict[str, str]:
+def _choose_nodes(
+    tx: Transaction, subject: Subject, volumes: Sequence[Volume], created: Sequence[str]
+) -> dict[str, str]:
     """A stack's volumes go where the services can run that they will have. A service's stay with their old data."""
     if subject.service:
         return {volume.spec.name: volume.node_id for volume in volumes}
     mark = len(tx.changes)
     subject.apply_definition()
-    nodes = choose_nodes(tx.view, volumes)
+    if subject.source_stack:
+        assign_owners(tx, subject.stack, subject.source_stack, created)
+    nodes = choose_nodes(tx.view, [tx.view.get(Volume, volume.id) or volume for volume in volumes])
     tx.undo(mark)
     return nodes
 

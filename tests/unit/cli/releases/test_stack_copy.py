@@ -10,7 +10,7 @@ from compose import dotenv
 from pyswarm.api import ALL_RISKS, CopyStackRequest, PlanRefreshRequest, ReplacementRequest
 from pyswarm.errors import Conflict, NotFound
 from pyswarm.identity.stack_names import stack_of
-from pyswarm.objects import Config, NodeState, Secret, Volume
+from pyswarm.objects import Config, Meta, NodeState, Secret, Volume
 from pyswarm.operations.copies import temporary
 from pyswarm.rules.stacks.generated_values import list_texts
 from tests.unit.previews import cleaning, deploy_preview, running_with_domains, write_shop
@@ -260,8 +260,11 @@ def test_a_copy_is_listed_kept_and_removed_whole(shop):
     copy(shop)
 
 
-def test_a_copy_gets_the_data_of_an_anonymous_volume(swarm, project):
-    write(project, {"cache": service(volumes=["/data"])}, name="shop")
+def test_a_copy_gets_the_data_of_an_anonymous_volume_on_its_services_node(swarm, project):
+    node, ready = "z" * 25, next(node for node in NODES if node.status.state == NodeState.READY)
+    swarm._call(lambda tx: tx.put(replace(ready, id=node, meta=Meta())))
+    cache = service(volumes=["/data"], deploy={"placement": {"constraints": [f"node.id=={node}"]}})
+    write(project, {"cache": cache}, name="shop")
     deploy(swarm)
     report_content(swarm, "shop_cache", "/data", written_volumes=("/data",))
     mark_stored(swarm)
@@ -274,7 +277,8 @@ def test_a_copy_gets_the_data_of_an_anonymous_volume(swarm, project):
     swarm.wait_for(lambda view: view.by_name(Volume, name).replacement.state == "open" or None)
     commit = replace(request, action="commit", accepted_risks=(ALL_RISKS,))
     ask(swarm, lambda client: client.replacement(commit))
-    assert swarm.objects(lambda view: view.by_name(Volume, name).owner.service) == "probe_cache"
+    volume = swarm.objects(lambda view: view.by_name(Volume, name))
+    assert (volume.owner.service, volume.node_id) == ("probe_cache", node)
 
 
 def test_an_interrupted_copy_is_removed(shop, monkeypatch):
