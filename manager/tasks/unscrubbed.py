@@ -49,7 +49,7 @@ def opens_node_ports(spec: ServiceSpec) -> bool:
 def _migrates_for_scrub(view: View, spec: ServiceSpec) -> bool:
     """Return whether this is a step that a service with a scrub awaits, itself or through others."""
     dependents = list(view.services_depending_on(spec.name))
-    if spec.name not in find_steps(service.spec for service in dependents):
+    if spec.stopped or spec.name not in find_steps(service.spec for service in dependents):
         return False
     for dependent in dependents:
         dependents += [s for s in view.services_depending_on(dependent.spec.name) if s not in dependents]

@@ -95,6 +95,16 @@ def test_the_scrub_follows_the_steps_that_its_service_awaits(stage):
     assert list_running(stage) == {"db", "web", "worker", "export"}
 
 
+def test_the_scrub_does_not_wait_for_a_stopped_step(stage):
+    """A temporary copy's are stopped until it has its data."""
+    change(stage, "worker", stopped=True)
+    change(
+        stage, "web", depends_on=(Dependency(service="worker", condition="service_completed_successfully"),)
+    )
+    replace_data(stage)
+    assert list_running(stage) == {"db", due(stage).job}
+
+
 def test_after_a_failed_migration_nothing_starts(stage):
     change(stage, "web", pre_deploy=("migrate",))
     replace_data(stage)
