@@ -1,4 +1,4 @@
-"""Reads the variables in the files that a stack's revision has recorded. Does no I/O."""
+"""Reads and rewrites the variables in the files that a stack's revision has recorded. Does no I/O."""
 
 import posixpath
 from collections.abc import Mapping
@@ -31,3 +31,7 @@ def parse_env_file(file: SourceFile, environment: Mapping[str, str]) -> dict[str
     with suppress(ComposeErrors):  # the loader reports this if the project uses the file
         return dotenv.parse(decode(file.data, file.name), environment.get)
     return {}
+
+
+def render_env_file(values: Mapping[str, str]) -> bytes:
+    return dotenv.render(values).encode(errors="surrogateescape")

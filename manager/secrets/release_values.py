@@ -1,7 +1,7 @@
 """Reads the values that a stack's variables have, wherever they came from. Does no I/O."""
 
 import posixpath
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from pathlib import PurePosixPath
 
@@ -13,7 +13,7 @@ from pyswarm.api import RevisionContent, StackSources
 from pyswarm.objects import Config, Secret
 from pyswarm.rules.stacks.revisions import files_revision
 from pyswarm.specs import Mount, base_name
-lazy from compose.recorded_values import parse_env_file, values_in
+lazy from compose.recorded_values import parse_env_file, render_env_file, values_in
 
 
 def read_running_files(view: View, factory: ObjectFactory, stack: str) -> RevisionContent:
@@ -32,10 +32,10 @@ def read_variables(content: RevisionContent) -> dict[str, str]:
     return {name: value for name, value in values.items() if name not in sources.secret_variables}
 
 
-def list_mounted_env_files(
-    content: RevisionContent, mounts: Sequence[Mount]
-) -> Iterator[tuple[str, str, dict[str, str]]]:
-    """Yield each env file that the deploy has read and that a relative bind shows: its path there, name and values."""
+def convert_env_files(
+    content: RevisionContent, mounts: Sequence[Mount], convert: Callable[[dict[str, str]], dict[str, str]]
+) -> Iterator[tuple[str, str, bytes]]:
+    """Yield each env file that the deploy has read and that a relative bind shows: its path there, name and new text."""
     sources = content.sources or StackSources()
     for file in sources.files:
         path = PurePosixPath(posixpath.relpath(file.name, sources.directory))
@@ -44,7 +44,8 @@ def list_mounted_env_files(
         for mount in mounts:
             shows_file = mount.project_path and path.is_relative_to(mount.project_path)
             if shows_file and (values := parse_env_file(file, sources.variables)):
-                yield str(mount.target / path.relative_to(mount.project_path)), file.name, values
+                target = mount.target / path.relative_to(mount.project_path)
+                yield str(target), file.name, render_env_file(convert(values))
 
 
 def read_secret_variables(view: View, factory: ObjectFactory, content: RevisionContent) -> dict[str, str]:

@@ -16,7 +16,7 @@ from manager.releases.copies.specs import Conversion, keep_services, select_serv
 from manager.releases.restores.definition import find_definition
 from manager.releases.restores.refresh_plans import list_external
 from manager.secrets.copied_values import ValueFilter
-from manager.secrets.release_values import list_mounted_env_files
+from manager.secrets.release_values import convert_env_files
 from manager.stacks import changes, previews
 from manager.tasks.unscrubbed import is_database_server
 from pyswarm.api import (
@@ -43,7 +43,6 @@ from pyswarm.specs import (
     base_name,
     with_container,
 )
-lazy from compose import dotenv
 
 
 @dataclass(frozen=True, slots=True)
@@ -182,16 +181,13 @@ class _Values:
             for files in (container.secrets, container.configs)
         )
         # A mounted env file is covered by one with the copy's values.
-        covers = tuple(
-            self._convert_env_file(target, file, values)
-            for target, file, values in list_mounted_env_files(self._original.content, container.mounts)
-        )
+        env_files = convert_env_files(self._original.content, container.mounts, self.filter.convert_variables)
+        covers = tuple(self._add_env_file(*file) for file in env_files)
         mounts = tuple(m for m in container.mounts if all(m.target != cover.target for cover in covers))
         spec = self.filter.convert_spec(with_container(spec, mounts=mounts))
         return with_container(spec, secrets=(*secrets, *covers), configs=configs)
 
-    def _convert_env_file(self, target: str, file: str, values: Mapping[str, str]) -> FileReference:
-        data = dotenv.render(self.filter.convert_variables(values)).encode(errors="surrogateescape")
+    def _add_env_file(self, target: str, file: str, data: bytes) -> FileReference:
         name = self._conversion.convert_name(f"env-{sha256(file.encode()).hexdigest()[:8]}")
         self.secrets[name] = SecretSpec(name=name, labels=self._conversion.relabel({}), data=data)
         return FileReference(source_name=name, target=target)
