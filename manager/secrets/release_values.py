@@ -35,7 +35,7 @@ def read_variables(content: RevisionContent) -> dict[str, str]:
 def convert_env_files(
     content: RevisionContent, mounts: Sequence[Mount], convert: Callable[[dict[str, str]], dict[str, str]]
 ) -> Iterator[tuple[str, str, bytes]]:
-    """Yield each env file that the deploy has read and that a relative bind shows: its path there, name and new text."""
+    """Yield the path in the container, name and new text of each recorded env file that a relative bind shows."""
     sources = content.sources or StackSources()
     for file in sources.files:
         path = PurePosixPath(posixpath.relpath(file.name, sources.directory))
