@@ -10,6 +10,7 @@ from manager.mounts import one_offs
 from manager.releases.views import RevisionProgress, updated
 from manager.services.desired import new_service, update_service
 from manager.stacks import leftovers
+from manager.tasks import depends
 from pyswarm.api import DeployAction, DeployResponse
 from pyswarm.identity.one_off import ONE_OFF_LABEL, one_off
 from pyswarm.identity.workloads import recorded_stack
@@ -106,6 +107,7 @@ def start(tx: Transaction, revision: StackRevision, specs: Sequence[ServiceSpec]
     leftovers.start_after_removed(tx, started)
     suffix = f"pre-deploy-{revision.number}-{len(progress.commands)}"
     job = describe_job(tx.view, service, specs, suffix, service.pre_deploy)
+    job = replace(job, depends_on=tuple(dep for dep in job.depends_on if not _is_failed_step(tx.view, dep)))
     absent = [name for name in by_name if name != service.name and tx.view.service_named(name) is None]
     # The command of a cancelled or failed deploy may still be stopping, and must not work beside this one.
     removed = (old for old in tx.view.services() if old.pending_delete)
@@ -114,6 +116,14 @@ def start(tx: Transaction, revision: StackRevision, specs: Sequence[ServiceSpec]
     if earlier:
         tx.put(replace(created, replaces=tuple(earlier)))
     return updated(revision, progress.command_started(created.id, started, absent))
+
+
+def _is_failed_step(view: View, dependency: Dependency) -> bool:
+    """Such a step gets its mended version only after the commands, so they must not wait for it."""
+    step = view.service_named(dependency.service)
+    if step is None or dependency.condition != "service_completed_successfully":
+        return False
+    return depends.failed(view, step, dependency)
 
 
 def describe_job(

@@ -166,3 +166,12 @@ def test_the_wait_for_a_command_on_new_data_ends_when_its_step_fails(swarm, proj
     swarm("stack", "deploy", "-d", "shop")
     with pytest.raises(NotConverged, match="shop_migrate"):
         ask(swarm, lambda client: starting._await_job(client, "shop_web"))
+
+
+def test_a_command_does_not_wait_for_the_failed_step_that_its_deploy_mends(swarm, project, schema):
+    schema.append(2)
+    release(project, 1, {})
+    swarm("stack", "deploy", "shop", code=1)
+    release(project, 3, {}, **{"x-pyswarm": {"pre_deploy": "check"}})
+    swarm("stack", "deploy", "--timeout", "20s", "shop")
+    assert schema[-1] == 3
