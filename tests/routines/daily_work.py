@@ -131,6 +131,7 @@ def copy_to_staging(shop: Project) -> None:
     shop.may_warn(*STAGING_NOTES)
     records = shop.stored_records()
     shop.follow("Make a staging copy", {"8081": "8083"})
+    shop.run("pyswarm stack open staging")
     browser, orders = shop.lab.browser, "https://staging.test/orders"
     browser.call(browser.fetch(orders, {"name": "trial"}))
     assert {*records, "trial"} <= set(json.loads(browser.call(browser.fetch(orders)))["orders"])
