@@ -42,6 +42,8 @@ def unreported(view: View, since: float) -> Iterator[tuple[StackRevision, StackR
         if not each.reported and each.finished_at >= since and each.trigger != "existing"
     )
     for revision in sorted(due, key=lambda each: each.finished_at):
+        if (preview := view.stack(revision.stack).preview) and preview.is_copy:
+            continue  # its revisions are only steps of `stack copy` or of a rehearsal, which report the outcome
         history = view.revisions(revision.stack)
         rollback = next((each for each in history if each.number == revision.rolled_back_by), None)
         if rollback is None or not in_progress(rollback):

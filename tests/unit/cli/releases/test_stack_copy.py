@@ -7,10 +7,11 @@ from dataclasses import replace
 import pytest
 
 from compose import dotenv
+from manager.notifications.watcher import _report_deploys
 from pyswarm.api import ALL_RISKS, CopyStackRequest, PlanRefreshRequest, ReplacementRequest
 from pyswarm.errors import Conflict, NotFound
 from pyswarm.identity.stack_names import stack_of
-from pyswarm.objects import Config, Meta, NodeState, Secret, Volume
+from pyswarm.objects import Channel, Config, Meta, NodeState, Secret, Volume
 from pyswarm.operations.copies import temporary
 from pyswarm.rules.stacks.generated_values import list_texts
 from tests.unit.previews import cleaning, deploy_preview, running_with_domains, write_shop
@@ -86,6 +87,14 @@ def read_env(swarm, name):
 def read_files(swarm):
     files = swarm.objects(lambda view: [f for k in (Secret, Config) for f in view.stack("probe").members(k)])
     return set(map(swarm.parts.factory.content, files))
+
+
+def test_a_copy_is_not_announced_as_a_live_preview(shop):
+    shop("notification", "add", "--stack", "shop", "team", "json://localhost:9/")
+    copy(shop)
+    shop.wait_for(lambda view: view.revisions("probe")[-1].state == "succeeded" or None)
+    shop._call(_report_deploys)
+    assert not shop.objects(lambda view: next(view.all(Channel)).outbox)
 
 
 def test_a_copy_has_settings_and_passwords_of_its_own_but_no_value_of_the_original(shop):
