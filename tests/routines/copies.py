@@ -123,6 +123,7 @@ def refresh_with_scrub(shop: Project) -> None:
             _check_scrubbed(shop)
 
             waiting = _await_waiting_reminders(shop)
+            shop.may_warn(*daily_work.REFRESH_NOTES)
             shop.run(refresh)
             _check_scrubbed(shop)
             assert "closed" in shop.run("pyswarm status staging")

@@ -12,7 +12,8 @@ from tests.routines.shells import Project
 NEW_PASSWORD = "it's $new"
 _FIRST_NOTES = ("generates and stores", "anonymous volume")
 _CLUSTER_CA = "pyswarm domain ca"
-STAGING_NOTES = (*_FIRST_NOTES, _CLUSTER_CA, "stack staging.* gets a copy of the data")
+REFRESH_NOTES = ("stack staging.* gets a copy of the data", "written with another value of SECRET_KEY")
+STAGING_NOTES = (*_FIRST_NOTES, _CLUSTER_CA, *REFRESH_NOTES)
 
 
 def deploy(project: Project) -> None:
