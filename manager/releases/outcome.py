@@ -8,6 +8,7 @@ from manager.releases import scrubs
 from manager.releases.domains import DomainCheck, list_serving_tasks
 from manager.releases.scope import Health
 from manager.releases.views import RevisionProgress, RevisionScope, views
+from manager.tasks.unscrubbed import find_hold
 from pyswarm.diagnosis.health import update_wait
 from pyswarm.objects import Reason, Service, StackRevision, Task
 from pyswarm.rules.services.convergence.deadline import ProgressDeadline
@@ -114,7 +115,7 @@ def health(view: View, services: Sequence[Service], now: float) -> Health:
         if volume.replacement
         for id in volume.replacement.held_services
     }
-    paused = {service.spec.name for service in services if service.id in stopped}
+    paused = {service.spec.name for service in services if service.id in stopped or find_hold(view, service)}
     return Health(healthy, proven, failing, held, routes - failing_routes, failing_routes, paused)
 
 

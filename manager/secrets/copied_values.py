@@ -15,6 +15,7 @@ from urllib.parse import quote
 
 from manager.secrets.release_values import read_variables
 from pyswarm.api import RevisionContent, StackSources
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.plumbing.message import Message, own_fields
 from pyswarm.rules.secrets.values import VALUES, list_settings
 from pyswarm.rules.stacks.generated_values import list_texts
@@ -60,7 +61,8 @@ class ValueFilter:
         env = [entry.partition("=")[::2] for spec in content.services for entry in spec.task.container.env]
         named = (value for name, value in env if _SETTING_NAME.fullmatch(name))
         settings = (text for spec in content.services for text in list_settings(spec))
-        self._words = _list_words([written, re.sub(r"\\\w", " ", written), *named, *settings])
+        project = map(stack_of, content.services) if "COMPOSE_PROJECT_NAME" in written else ()
+        self._words = _list_words([written, re.sub(r"\\\w", " ", written), *project, *named, *settings])
         from_env_files = {name: value for name, value in env if name not in self._words}
         self._variables = from_env_files | read_variables(content)
         self._names = {value: name for name, value in self._variables.items() if name not in given}

@@ -119,6 +119,7 @@ def refresh_with_scrub(shop: Project) -> None:
             assert output.code == 1 and "Unknown command" in output.text, "the cause is shown"
             assert _running_services(shop, "staging") <= {"db", "redis"}
             with _trying_setting(shop, setting):
+                shop.may_warn("job staging_report stays paused")
                 shop.run(deploy)
             _check_scrubbed(shop)
 

@@ -7,6 +7,7 @@ import pytest
 from manager.data.replacements.requests import Subject, stage_replacement
 from manager.data.replicas.replication import groups_to_back_up
 from manager.releases import scrubs
+from manager.releases.outcome import health
 from manager.services.desired import update_service
 from pyswarm.api import ReplacementRequest
 from pyswarm.objects import Volume
@@ -111,6 +112,12 @@ def test_after_a_failed_migration_nothing_starts(stage):
     stage.do(f"fail {stage.view.service_named('web').pre_deploy_job}.1", "tick 200")
     assert list_running(stage) == {"db"}
     assert "pre_deploy command of web failed" in due(stage).failure.text
+
+
+def test_the_deploy_that_mends_a_scrub_answers_for_the_held_services(stage):
+    replace_data(stage)
+    stage.do(f"fail {due(stage).job}.1", "tick 1")
+    assert "worker" in health(stage.view, list(stage.view.services()), 0.0).paused
 
 
 def test_only_a_scrub_that_succeeds_releases_the_data(stage):
