@@ -137,6 +137,14 @@ def test_an_app_starts_on_what_its_copy_gets_from_an_env_file(swarm, project):
     assert all(env[name] not in ("", value) for name, value in renewed.items())
 
 
+def test_the_projects_name_is_no_value(swarm, project):
+    write(project, {"web": service(environment={"FROM": "${COMPOSE_PROJECT_NAME}@mail.test"})})
+    run(swarm, "deploy -d -p shop")
+    swarm.wait_for(lambda view: view.revisions("shop")[-1].state == "succeeded" or None)
+    copy(swarm)
+    assert read_env(swarm, "probe_web")["FROM"] == "shop@mail.test"
+
+
 @pytest.mark.parametrize("bind", ["./.env:/app/.env:ro", ".:/app:ro"])
 def test_a_mounted_env_file_has_the_copys_values(swarm, project, bind):
     (project / ".env").write_text(DOTENV)
