@@ -71,20 +71,21 @@ def bring_back_rows(shop: Project) -> None:
 
 
 def rehearse_migration(shop: Project) -> None:
-    """A required column without a default suits only an empty table. The mended migration also mails the customers."""
+    """A new constraint suits a table without orders, which has only the migrations' own rows. The mended migration
+    also mails the customers."""
     app = shop_of(shop)
     shop.allowed.no_request_fails = True
     (rehearse,) = manual.prompted_commands("Trying a release first", RELEASES_GUIDE)
     old_version, before = shop.about()["version"], shop.lab.state()
 
     with aftermath.expecting_no_mail_from_copies(shop):
-        with app.trying_release(also="ALTER TABLE shop_order ADD email text NOT NULL") as version:
+        with app.trying_release(also="ALTER TABLE shop_order ADD CHECK (name ~ $$^migration-$$)") as version:
             _deploy_staging(shop)
             assert f"migration-{version}" in _orders_in(shop, "staging")
             daily_work.delete_stack(shop, "staging")
             with leftovers.expecting_none(shop, "shop--rehearsal"):
                 output = shop.attempt(rehearse)
-        assert output.code == 1 and "contains null values" in output.text, "the cause is shown"
+        assert output.code == 1 and "is violated by some row" in output.text, "the cause is shown"
         after = shop.lab.state()
         assert shop.about()["version"] == old_version
         assert after.newest_revision("shop").number == before.newest_revision("shop").number
