@@ -80,7 +80,6 @@ FILES = {
         api.bundles,
         api.backups,
         api.previews,
-        api.copies,
         api.restore_points,
         api.restores,
         api.refreshes,

@@ -90,8 +90,7 @@ def arriving_generation(volume: Volume, move: VolumeMove) -> Generation:
         case Copy(source):
             return _next_generation(volume, "copy", source, move.since)
         case Load():
-            generation = _next_generation(volume, "copy", move.scratch, move.since)
-            return replace(generation, is_in_copy=bool(move.replacement and move.replacement.is_in_copy))
+            return _next_generation(volume, "copy", move.scratch, move.since)
 
 
 def arrived(volume: Volume, move: VolumeMove, now: float) -> Volume:
@@ -102,13 +101,8 @@ def arrived(volume: Volume, move: VolumeMove, now: float) -> Volume:
         backups = replace(volume.backups, series=series_of(volume), provisional_until=0.0)
         if isinstance(move.operation, Restore):
             backups = after_restore(volume, move.operation, generation.id)
-        scrub = move.replacement and move.replacement.scrub
-        if move.replacement and move.replacement.service_id:
-            scrub = volume.scrub  # an upgrade or a load makes its data from the present one
         return replace(
-            with_generation(_before_replacement(volume, now), generation, move.to),
-            backups=backups,
-            scrub=scrub,
+            with_generation(_before_replacement(volume, now), generation, move.to), backups=backups
         )
     # The epoch rises only now, so the data that an aborted move leaves on its target never looks newer.
     moved = with_generation(volume, replace(generation, epoch=generation.epoch + 1), move.to)

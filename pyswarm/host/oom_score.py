@@ -3,7 +3,7 @@
 from contextlib import suppress
 from pathlib import Path
 
-BUILD = COPY = 1000
+BUILD = 1000
 
 
 def read(pid: int) -> int:

@@ -2,7 +2,6 @@
 
 from manager import query
 from manager.auth.rbac import Access
-from manager.core.closing import close_if_foreign, close_if_former
 from manager.core.planner import Transaction
 from manager.data.replacements import swaps
 from manager.data.requests import changes
@@ -11,7 +10,6 @@ from pyswarm.api import (
     UpdateRequest,
 )
 from pyswarm.errors import Invalid
-from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Volume
 from pyswarm.rules.backups.reference import BackupReference
 from pyswarm.rules.volumes.kept_data import is_kept
@@ -19,9 +17,7 @@ from pyswarm.rules.volumes.kept_data import is_kept
 
 def stage_update(tx: Transaction, volume: Volume, request: UpdateRequest, access: Access) -> Volume:
     if request.copy_to:
-        target = copy_volume(tx, volume, request.copy_to, access.sees, only=request.only)
-        _pass_data(tx, volume, target, access)
-        return target
+        return copy_volume(tx, volume, request.copy_to, access.sees, only=request.only)
     if request.back_up:
         return changes.request_backup(
             tx,
@@ -56,20 +52,9 @@ def _is_target(tx: Transaction, volume: Volume, node: str) -> bool:
     return bool(node) and volume.move is not None and query.find(tx.view, "node", node).id == volume.move.to
 
 
-def _pass_data(tx: Transaction, source: Volume | None, target: Volume, access: Access) -> None:
-    if source and stack_of(source) != stack_of(target):
-        access.authorize_data(stack_of(source))
-    elif source and is_kept(source):
-        close_if_former(tx, stack_of(target), source.kept_at)
-    close_if_foreign(tx, source, target)
-
-
 def _restore(tx: Transaction, volume: Volume, request: UpdateRequest, access: Access) -> Volume:
     if source := BackupReference.parse(request.snapshot).volume:
         access.authorize_backups(tx.view, source)
-        _pass_data(tx, tx.view.by_name(Volume, source), volume, access)
-    elif not volume.is_scratch:
-        close_if_former(tx, stack_of(volume), request.backup_time)
     return changes.restore_volume(
         tx,
         volume,

@@ -104,10 +104,7 @@ PROJECT = re.sub(
 """No two attributes have the same text, so that masking one does not protect another."""
 MILL = f"""
 services:
-  web:
-    image: "{IMAGE}"
-    environment: [COLOUR=$STORED]
-    x-pyswarm: {{pre_deploy: migrate $STORED, scrub: clean $STORED}}
+  web: {{image: "{IMAGE}", environment: [COLOUR=$STORED], x-pyswarm: {{pre_deploy: migrate $STORED}}}}
 """
 
 

@@ -20,7 +20,6 @@ FIELDS = {
             "content",
             "digest",
             "has_sources",
-            "has_trimmed_sources",
             "declared_replicas",
             "declared_names",
             "images",

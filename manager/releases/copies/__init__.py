@@ -1,1 +1,0 @@
-"""Temporary copies of a stack: previews that run its code on its data."""

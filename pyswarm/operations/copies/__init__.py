@@ -1,1 +1,0 @@
-"""Temporary copies of a stack."""
