@@ -322,6 +322,8 @@ def test_every_command_that_reads_a_volume_takes_its_short_name(shop, monkeypatc
     resolve, checked = app._resolve_arguments, set()
     monkeypatch.setattr(app, "_resolve_arguments", stop_after_resolving)
     for words, command, param in volume_parameters():
+        if words == ("stack", "restore"):  # the leader looks its volumes up in the stack that it names
+            continue
         # The others name a new volume, one of Docker's, or one whose data they delete.
         if words in (("volume", "create"), ("volume", "purge"), ("migrate",), ("why",)) or getattr(
             param, "deletes", False
