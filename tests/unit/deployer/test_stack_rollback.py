@@ -237,6 +237,7 @@ def test_a_one_off_has_the_services_settings_but_none_of_its_traffic(swarm, proj
 
 def test_a_one_off_cannot_choose_among_the_volumes_of_replicas(swarm, project):
     swarm.played.answers["volume.checkpoint"] = {}
+
     def write_db(version, **settings):
         db = service(version, volumes=["data:/data"], **{"x-pyswarm": {"volumes_per_slot": True, **settings}})
         write(project, {"db": db}, volumes={"data": {}})
