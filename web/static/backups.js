@@ -54,7 +54,7 @@ async function withProgress(title, path, success) {
         lines.map((line) => h("p", { class: "break" }, withCode(line))),
         isRunning && [h("p", { class: "muted break" }, step || "Working …"), h("progress", { key: total > 0, "aria-label": "Progress", ...(total ? { max: total, value: done } : {}) })],
         finished && h("p", { class: "strong" }, success),
-        error && error.split("\n").map((line) => h("p", { class: "bad-text break" }, withCode(line))),
+        error ? error.split("\n").map((line) => h("p", { class: "bad-text break" }, withCode(line))) : null,
       ),
       h("div", { class: "row end" }, h("button", { class: "button", onclick: () => close() }, isRunning ? "Continue in the background" : "Close")),
     ];
