@@ -186,3 +186,4 @@ nav:
           - adr/0350-stack-recovery.md
           - adr/0351-postgresql-log.md
           - adr/0360-shared-volume-updates.md
+          - adr/0370-one-kind-of-copy.md

@@ -1,16 +1,20 @@
 """Tells the user what the removal of a stack has killed, and what it has kept."""
 
+import asyncio
 from collections.abc import AsyncGenerator, Collection, Sequence
 from contextlib import asynccontextmanager, suppress
 
 from cli.app import current_app, warn
 from pyswarm.errors import PyswarmError
 from pyswarm.identity.stack_names import stack_of
+from pyswarm.objects import NodeState, Preview
 from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.rules.tasks.states import ended_at
 from pyswarm.rules.tasks.stopping import describe_kill, kill_warning
 lazy from pyswarm.api import RemoveStackRequest
 lazy from pyswarm.client import Client
+
+_POLL, _DATA_WAIT = 0.2, 60.0
 
 
 @asynccontextmanager
@@ -44,3 +48,22 @@ async def fetch_kept(client: Client, request: RemoveStackRequest) -> list[str]:
 def show_kept(kept: Sequence[str]) -> None:
     for text in kept:
         warn(f"Kept {text[0].lower()}{text[1:]}".replace("`", ""))
+
+
+async def wait_for_data(client: Client, removed: Preview) -> None:
+    """Wait until the nodes that are up have deleted the preview's data, and name the nodes that still may have some."""
+    clock = current_app().clock
+    end = clock.monotonic() + _DATA_WAIT
+    while True:
+        previews = (each for record in await client.previews() for each in record.previews)
+        left = next(
+            (each for each in previews if each.stack == removed.stack and each.state != "active"), None
+        )
+        if left is None:
+            return
+        nodes = [node for node in await client.nodes() if left.state != "cleared" or node.id in left.nodes]
+        if clock.monotonic() > end or not any(node.status.state == NodeState.READY for node in nodes):
+            if names := ", ".join(sorted(node.hostname_or_id for node in nodes)):
+                warn(f"note: any data of preview {removed.name} on {names} is deleted as soon as possible")
+            return
+        await asyncio.sleep(_POLL)

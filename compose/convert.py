@@ -289,6 +289,7 @@ class _Converter:
             dump_app_only=extra.dump == "app-only",
             ended=("dump",) if extra.dump is False else (),
             pre_deploy=tuple(extra.pre_deploy or ()),
+            scrub=tuple(extra.scrub or ()),
             auto_update=extra.auto_update.every if extra.auto_update is not None else None,
         )
         update, rollback = (not (c and c.order) for c in (deploy.update_config, deploy.rollback_config))

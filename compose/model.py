@@ -503,6 +503,8 @@ class Pyswarm(Part, extensions=False):
     """The longest delay between restarts in a crash loop. Default: `5m`."""
     pre_deploy = maybe(SCRIPT)
     """A command that `stack deploy` runs once with the new image, before it changes any service."""
+    scrub = maybe(SCRIPT)
+    """A command that cleans the data from `stack restore --from`, after `pre_deploy` and before any service starts."""
     auto_update = maybe(of(AutoUpdate))
     """Deploys the image's tag again when it points to a new digest. Only in stacks."""
     dump = maybe(DUMP)

@@ -1,4 +1,5 @@
-"""The sequence of every stack deploy: prepare, make ready (check, open the preview, generate, build), submit, wait."""
+"""The sequence of every stack deploy: prepare, make ready (check, open the preview, generate, build),
+rehearse, submit, wait."""
 
 import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Mapping, Sequence
@@ -27,13 +28,15 @@ from deployer.builds.images import build_images, log_lines, with_built_images
 from deployer.builds.kept_listings import KeptListings
 from deployer.builds.node_choice import choose_build_node
 from deployer.builds.platforms import platform_warnings, with_build_platforms
+from deployer.copies import local_values
+from deployer.copies.originals import find_originals
 from deployer.events import Accepted, Event, Listener, Notice, if_interrupted, ignore
 from deployer.fetching import complete_stack, reading_ahead
 from deployer.file_modes import check_modes
+from deployer.git_queries import mark_committed_configs
 from deployer.loading import Stack
 from deployer.notes import NoteFilter, loader_notices
 from deployer.previews import conversion as previews
-from deployer.previews import local_values
 from deployer.rollout import Rollout, continues
 from pyswarm.api import DeployRequest, DeployResponse, LocalValue, PreviewRequest, Release
 from pyswarm.errors import Conflict, Disconnected, Invalid, PyswarmError, Unconfirmed
@@ -55,7 +58,7 @@ from pyswarm.operations.volumes.warnings import (
 from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.remote import releases
 from pyswarm.remote.resuming import outlast_outages
-from pyswarm.rules.stacks.generated_values import hide_values, refuse_placeholders
+from pyswarm.rules.stacks.generated_values import find_placeholders, hide_values, refuse_placeholders
 from pyswarm.rules.stacks.revisions import in_progress
 from pyswarm.specs import ServiceSpec
 from pyswarm.status.codes import Code
@@ -63,6 +66,7 @@ from pyswarm.status.notes import select_new
 from pyswarm.status.risks import LEFT_DATA
 from pyswarm.transport.consent import Consent
 lazy from compose.plan import plan_stack
+lazy from deployer import rehearsal
 lazy from pyswarm.client import Client
 
 BUILD_TIMEOUT = 3600.0
@@ -98,6 +102,8 @@ class Options:
     """Called before anything changes, with the other risks. It raises to cancel, and otherwise accepts them."""
     repeat_notes: bool = False
     """Also report the notes about the project that earlier deploys have shown, as `stack plan` does."""
+    rehearse: bool = False
+    """First run the release on a temporary copy of the stack's data, and deploy only if it works there."""
 
 
 async def deploy(
@@ -112,6 +118,7 @@ async def deploy(
                     client, prepare, lambda text: on_event(Notice(text)), connected=False
                 )
                 await deployment.make_ready(outlasts_outages=True)
+            await outlast_outages(client, deployment.rehearse, deployment.warn)
         with if_interrupted(
             on_event, f"The deploy may have begun: see `pyswarm stack history {stack.name}`."
         ):
@@ -153,9 +160,12 @@ class Deployment:
     _unbuilt_images: tuple[str, ...] = field(default=(), init=False, repr=False)
     """The images whose builds are skipped."""
     _local_values: tuple[LocalValue, ...] = field(default=(), init=False, repr=False)
-    """What a preview would get from this machine."""
+    """What a copy would get from this machine."""
+    _originals: tuple[str, ...] = field(default=(), init=False, repr=False)
     _own_risks: tuple[Reason, ...] | None = field(default=None, init=False, repr=False)
     """The result of `_find_own_risks`."""
+    _rehearsed_images: Mapping[str, str] | None = field(default=None, init=False, repr=False)
+    """The result of `rehearse`."""
     risks: Sequence[Reason] = field(default=(), init=False)
     """The risks that `check` has announced."""
     notes: Sequence[Reason] = field(default=(), kw_only=True, repr=False)
@@ -224,13 +234,30 @@ class Deployment:
             )
             for text in credentials.expiry_warnings(specs.services):
                 on_event(Notice(text))
+        if stack.sources and stack.reader is not None and stack.reader.is_local:
+            stack = replace(stack, sources=await asyncio.to_thread(mark_committed_configs, stack.sources))
         self.stack = replace(stack, specs=specs)
         if (
-            stack.preview and stack.sources and not options.release.git_attempt
-        ):  # a branch has only committed files
-            _, production = await variables.deployed_sources(client, stack.preview.of)
+            stack.project and stack.sources and not options.release.git_attempt
+        ):  # a commit has no local values
+            await self._trace_local_values()
+
+    async def _trace_local_values(self) -> None:
+        """Find what a preview, or a second stack of a project at its first deploy, would get from this machine."""
+        if preview := self.stack.preview:
+            originals = {preview.of: (await variables.deployed_sources(self.client, preview.of))[1]}
+        elif self.stack.reader is None or not self.stack.reader.is_local:
+            return
+        elif self.running:
+            if any(revision.has_trimmed_sources for revision in await self.client.revisions(self.stack.name)):
+                self.stack = await asyncio.to_thread(local_values.trim, self.stack)
+            return
+        else:
+            originals = await find_originals(self.client, self.stack)
+        self._originals = tuple(originals)
+        if originals:
             self.stack, self._local_values = await asyncio.to_thread(
-                local_values.trace, self.stack, self.files, production
+                local_values.trace, self.stack, self.files, list(originals.values())
             )
 
     async def plan(self, *, skips_builds: bool = False, reveal: bool = False) -> requests.Planned:
@@ -267,7 +294,9 @@ class Deployment:
             steps.append(on_checked)
         if not self.options.release.git_attempt:  # only the leader opens a branch's preview
             steps.append(self.open_preview)
-        steps.append(self.generate)  # before the builds, whose arguments may use the values
+        # The builds' arguments may use the values. Otherwise nothing is stored until a rehearsal has passed.
+        if not self.options.rehearse or any(find_placeholders(self.stack.specs.builds)):
+            steps.append(self.generate)
         if skips_builds:
             self._unbuilt_images += self.request.built_images
         else:
@@ -369,8 +398,42 @@ class Deployment:
             ) from None
         self.stack = replace(self.stack, specs=with_built_images(specs, self._digests))
 
+    async def rehearse(self) -> None:
+        """If the options ask for it, run the built release on a copy of the stack, and pin it to the images that ran
+        there. Raises NotConverged if it fails. `submit` does this if it is still needed."""
+        if not self.options.rehearse or self._rehearsed_images is not None:
+            return
+        await self._find_own_risks()
+        trial = replace(self.request, dry_run=True, skips_builds=True)
+        answer = await self.client.deploy(trial)
+        self._report(answer.image_warnings)
+        images = {action.name: action.image for action in answer.actions if action.image}
+        if cause := self._find_needless_rehearsal(answer):
+            self.on_event(Notice(f"there is nothing to rehearse: {cause}", "note"))
+        else:
+            assert self.client.consent is not None, "`prepare` gives the client one"
+            self.client.consent.announce(answer.all_risks)  # some show only once the images are known
+            await bundles.upload(self.client, self.stack.name, self.files.bundles, self.on_event)
+            trial = replace(trial, rehearsed_images=images)
+            try:
+                self.on_event(await rehearsal.rehearse(self.client, trial, self.on_event))
+            except rehearsal.RehearsalFailed:
+                await self.client.deploy(trial)  # if another deploy has overtaken this one, that is the cause
+                raise
+        self._rehearsed_images = images
+
+    def _find_needless_rehearsal(self, planned: DeployResponse) -> str | None:
+        if self.stack.preview:
+            return "a preview has none of production's data"
+        if not self.running:
+            return f"this is the first deploy of stack {self.stack.name}"
+        if all(action.action == "unchanged" for action in planned.actions):
+            return f"stack {self.stack.name} already runs this release"
+        return None
+
     async def submit(self) -> DeployResponse:
         """Send the stack and its files to the managers, which record it as a revision in one transaction."""
+        await self.rehearse()
         await self.generate()
         await self._find_own_risks()
         upload = partial(bundles.upload, self.client, self.stack.name, self.files.bundles, self.on_event)
@@ -467,6 +530,7 @@ class Deployment:
             notes=tuple(self.notes),
             risks=self._own_risks or (),
             local_values=self._local_values,
+            originals=self._originals,
         )
         if release.atomic and options.timeout:
             release = replace(release, timeout=options.timeout)
@@ -477,7 +541,13 @@ class Deployment:
         )
         preview = self.stack.preview
         identity = preview and PreviewRequest(stack=preview.of, name=preview.name, settings=preview.settings)
-        return replace(request, release=release, preview=identity, unbuilt_images=self._unbuilt_images)
+        return replace(
+            request,
+            release=release,
+            preview=identity,
+            unbuilt_images=self._unbuilt_images,
+            rehearsed_images=self._rehearsed_images or {},
+        )
 
     @property
     def _rollout(self) -> Rollout:

@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from compose.files import DISK
+from compose.recorded_values import values_in
 from compose.selection import read_profiles
 from compose.sources import STDIN
 from deployer import variables
@@ -92,7 +93,7 @@ async def compare(client: Client, stack: str, current: Selection) -> Difference 
     revision, sources = await variables.deployed_sources(client, stack)
     if not sources.compose_files:  # a new stack, one without files, or a viewer
         return None
-    profiles = sources.profiles or read_profiles(await asyncio.to_thread(variables.values_in, sources))
+    profiles = sources.profiles or read_profiles(await asyncio.to_thread(values_in, sources))
     earlier = await asyncio.to_thread(_read_earlier, sources, set(profiles), current)
     parts = tuple(part for part in Part if part in current.unnamed and earlier.get(part) != current.get(part))
     if Part.FILES in parts and await asyncio.to_thread(_is_renamed, earlier, current):
@@ -106,7 +107,7 @@ async def compare(client: Client, stack: str, current: Selection) -> Difference 
 
 def _is_replaced_by(sources: StackSources, earlier: Selection, given: Collection[str]) -> bool:
     """Return whether the earlier env files are gone, and each of their variables is stored or exported instead."""
-    names = variables.values_in(replace(sources, variables={}))
+    names = values_in(replace(sources, variables={}))
     return not any(map(earlier.has_file, earlier.env_files)) and all(name in given for name in names)
 
 

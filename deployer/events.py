@@ -71,6 +71,26 @@ class BuildFinished:
 
 
 @dataclass(frozen=True, slots=True)
+class Rehearsing:
+    """A line of a rehearsal's progress, or of its migration's output."""
+
+    line: str
+
+
+@dataclass(frozen=True, slots=True)
+class Rehearsed:
+    """The release works on a copy of the stack's data."""
+
+    migration_seconds: float | None
+    """How long its `pre_deploy` commands and steps took there; None if it has neither."""
+
+    def __str__(self) -> str:
+        seconds = self.migration_seconds
+        migration = "has no migration" if seconds is None else f"migrated the data in {seconds:.1f} s"
+        return f"The rehearsal passed: the release {migration}"
+
+
+@dataclass(frozen=True, slots=True)
 class Accepted:
     """The managers have accepted the deploy, and will finish it even if the client goes away."""
 
@@ -139,6 +159,8 @@ Event = (
     | BuildOutput
     | Uploading
     | BuildFinished
+    | Rehearsing
+    | Rehearsed
     | Accepted
     | CheckpointStarted
     | PreDeployStarted

@@ -5,6 +5,7 @@ from collections.abc import Collection
 from dataclasses import replace
 
 from compose.generate import Recipe
+from compose.recorded_values import values_in
 from deployer import variables
 from deployer.events import Notice
 from deployer.loading import Stack
@@ -64,7 +65,7 @@ async def refusal(client: Client, stack: Stack) -> str:
             causes[name] = f"volume {', '.join(sorted(used))} may hold data that needs an older one"
     if deployed:
         number, sources = await variables.deployed_sources(client, stack.name)
-        earlier = await asyncio.to_thread(variables.values_in, sources)
+        earlier = await asyncio.to_thread(values_in, sources)
         causes |= {
             name: f"it had one in revision {number}"
             for name in recipes

@@ -18,7 +18,7 @@ from deployer.binds.content import DiskReader
 from deployer.builds.images import log_lines
 from deployer.checkout import Checkout
 from deployer.deployment import Deployment, Options
-from deployer.events import BindDecided, Event, Notice
+from deployer.events import BindDecided, Event, Notice, Rehearsed
 from deployer.fetching import fetch_inputs, load_stack
 from deployer.inputs import StackInputs
 from deployer.loading import Loader, Stack, advise_own_file
@@ -167,6 +167,8 @@ class _Messages:
         if lines := log_lines(event):
             sys.stderr.buffer.write(lines)
             sys.stderr.flush()
+        elif isinstance(event, Rehearsed):
+            self.notes.append(str(event))
         elif isinstance(event, BindDecided):
             self.notes.append(_with_relative_paths(f"{event.path}: {event.text}", self._job))
         elif isinstance(event, Notice) and event.level == "warning":
@@ -196,6 +198,7 @@ def _options(job: GitJob, attempt: str, messages: _Messages | None = None) -> Op
         release=release,
         wait=False,
         repeat_notes=job.plan is not None,
+        rehearse=source.settings.rehearse,
     )
 
 
@@ -205,6 +208,7 @@ async def _deploy(client: Client, job: GitJob, checkout: Checkout) -> GitJobResu
     messages = _Messages(job, stack)
     deployment = await Deployment.prepare(client, stack, _options(job, attempt), messages.collect)
     await deployment.make_ready()  # if this stores a generated value, the leader starts the commit over
+    await deployment.rehearse()
     deployment.options = _options(job, attempt, messages)
     await deployment.submit()
     return GitJobResult(outcome="deployed", warnings=tuple(messages.warnings))

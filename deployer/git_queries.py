@@ -1,7 +1,10 @@
 """Asks git about a project's directory: its commit, and the files that are tracked or ignored."""
 
 import subprocess
+from dataclasses import replace
 from pathlib import Path
+
+from pyswarm.api import StackSources
 
 TIMEOUT = 2.0
 """The timeout of a git command, in seconds. After a timeout, the deploy records no commit."""
@@ -44,6 +47,18 @@ def tracked_paths(directory: Path) -> frozenset[str]:
 def committed_paths(directory: Path) -> frozenset[str]:
     """Return the tracked paths whose files have not been edited since."""
     return tracked_paths(directory) - _listed(directory, "--modified")
+
+
+def mark_committed_configs(sources: StackSources) -> StackSources:
+    """Return the sources with `SourceFile.is_committed` set."""
+    if not any(file.kind == "config" for file in sources.files):
+        return sources
+    root = Path(sources.root).resolve()
+    paths = committed_paths(root / sources.directory)
+    files = (
+        replace(f, is_committed=f.kind == "config" and str(root / f.name) in paths) for f in sources.files
+    )
+    return replace(sources, files=tuple(files))
 
 
 def ignored_paths(directory: Path) -> frozenset[str]:

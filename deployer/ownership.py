@@ -33,13 +33,13 @@ async def check(client: Client, stack: Stack, running: Sequence[ServiceSpec], on
         )
         if previous is None:  # a viewer gets no files, and can only plan
             return
-    if previous is not None and _directory(previous) == _directory(sources):
+    if previous is not None and project_directory(previous) == project_directory(sources):
         return
     if previous is not None and await asyncio.to_thread(
-        git_queries.is_clone, Path(project.directory), _directory(previous), previous_commit
+        git_queries.is_clone, Path(project.directory), project_directory(previous), previous_commit
     ):
         return  # such as a colleague's checkout
-    origin = f"from {_directory(previous)}" if previous is not None else "by another command"
+    origin = f"from {project_directory(previous)}" if previous is not None else "by another command"
     names = {spec.name for spec in running}
     defined = {member_name(stack.name, name) for name in (*project.services, *project.disabled)}
     same_project = project.has_own_name and names <= defined
@@ -63,7 +63,7 @@ async def _last_from_files(client: Client, stack: str) -> StackRevision | None:
     return next((revision for revision in revisions if revision.has_sources), None)
 
 
-def _directory(sources: StackSources) -> str:
+def project_directory(sources: StackSources) -> str:
     return posixpath.normpath(posixpath.join(sources.root, sources.directory))
 
 

@@ -2,7 +2,6 @@
 
 import asyncio
 import os
-import posixpath
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace
@@ -10,11 +9,9 @@ from pathlib import Path
 
 from compose import dotenv
 from compose.builds import in_order
-from compose.errors import ComposeErrors
-from compose.read import decode
+from compose.recorded_values import parse_env_file, values_in
 from deployer.loading import Stack
-from pyswarm import sops
-from pyswarm.api import GitInputs, SourceFile, StackSources
+from pyswarm.api import GitInputs, StackSources
 from pyswarm.errors import PermissionDenied
 from pyswarm.identity.stack_names import shared_name
 from pyswarm.images.build_network import BuildNetwork
@@ -114,35 +111,13 @@ async def overreach(client: Client, stack: Stack) -> str:
     return ""
 
 
-def values_in(sources: StackSources) -> dict[str, str]:
-    """Return the variables with which a revision's files were interpolated. Encrypted ones have a mark as value."""
-    files = {file.name: file for file in sources.files}
-    # A `.env` elsewhere may be only a service's `env_file`, unless an included Compose file is beside it.
-    directories = [posixpath.dirname(name) for name in files if name.endswith((".yml", ".yaml"))]
-    defaults = [
-        posixpath.normpath(posixpath.join(path, ".env")) for path in (*directories, sources.directory)
-    ]
-    values: dict[str, str] = {}
-    for name in sources.env_files or defaults:
-        if name in files:
-            values |= _parsed(files[name], {**values, **sources.variables})
-            values |= dict.fromkeys(sops.encrypted_names(sops.text_of(files[name].data)), sops.MARK)
-    return {**values, **sources.variables}
-
-
 def git_env_files(inputs: GitInputs) -> dict[str, bytes]:
     """Return a git connection's env files, updated with the variables that were changed after their upload."""
     files = {file.name: file.data for file in inputs.env_files}
     for file in inputs.env_files:
-        values = _parsed(file, inputs.variables) if file.name in inputs.variable_files else {}
+        values = parse_env_file(file, inputs.variables) if file.name in inputs.variable_files else {}
         if edited := values.keys() & set(inputs.edited):
             kept = {name: value for name, value in values.items() if name not in edited}
             changed = {name: inputs.variables[name] for name in sorted(edited & inputs.variables.keys())}
             files[file.name] = dotenv.render(kept | changed).encode()
     return files
-
-
-def _parsed(file: SourceFile, environment: Mapping[str, str]) -> dict[str, str]:
-    with suppress(ComposeErrors):  # the loader reports this if the project uses the file
-        return dotenv.parse(decode(file.data, file.name), environment.get)
-    return {}

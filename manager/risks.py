@@ -12,6 +12,7 @@ from manager.data.replacements import refreshes
 from manager.data.risks import (
     arrival_risks,
     data_risks,
+    foreign_data,
     login_risks,
     mount_risks,
     operation_risks,
@@ -26,10 +27,11 @@ from manager.domains import openings
 from manager.domains import risks as domain_risks
 from manager.images import risks as image_risks
 from manager.nodes import drain_risks, reboot_risks, removal_risks
-from manager.secrets import left_variables, production_values
+from manager.secrets import left_variables, original_values
 from manager.users import risks as user_risks
 from pyswarm.api import DeployResponse
 from pyswarm.objects import Reason
+from pyswarm.status.codes import Code
 from pyswarm.status.risks import (
     ADDED_WRITERS,
     LEFT_DATA,
@@ -42,7 +44,7 @@ ROWS: Sequence[Callable[[Staged], Iterable[Reason]]] = (
     arrival_risks.find_unreadable_arrivals,
     version_risks.find_changed_c_libraries,
     data_risks.find_discarded_databases,
-    data_risks.find_foreign_volumes,
+    foreign_data.find_foreign_data,
     mount_risks.find_left_data,
     project_risks.find_left_databases,
     data_risks.find_hidden_data,
@@ -64,10 +66,11 @@ ROWS: Sequence[Callable[[Staged], Iterable[Reason]]] = (
     restore_risks.find_restore_risks,
     restore_risks.find_lost_writes,
     refreshes.find_refreshed_stacks,
+    refreshes.find_closed_stacks,
     login_risks.find_changed_passwords,
     password_risks.find_outdated_data,
     left_variables.find_inherited,
-    production_values.find_in_preview,
+    original_values.find_in_copy,
     protection_risks.find_ended_replicas,
     protection_risks.find_reduced_volume_backups,
     protection_risks.find_reduced_cluster_backups,
@@ -97,7 +100,8 @@ def find(staged: Staged) -> tuple[Reason, ...]:
     risks = [risk for row in ROWS for risk in row(staged)]
     # The warning about a second writer calls sharing fine for uploads, which is wrong between two stacks.
     foreign = {risk.argument("volume") for risk in risks if risk.code == RiskCode.FOREIGN_VOLUME_WRITTEN}
-    kept = (risk for risk in risks if not (risk.code in ADDED_WRITERS and risk.argument("volume") in foreign))
+    sharing = (Code.SECOND_WRITER, Code.NEW_SHARED_VOLUME)
+    kept = (risk for risk in risks if not (risk.code in sharing and risk.argument("volume") in foreign))
     return tuple(dict.fromkeys(map(reader.render, kept)))
 
 

@@ -147,7 +147,8 @@ class Worker:
             return True
         self._take_over(assignments)
         # The next agent must not start from a table that encrypts less, or without the names of a task's network.
-        if assignments.peers is not None or assignments.networks:
+        has_closed = any(m.closed_group for change in assignments.network_changes for m in change.members)
+        if assignments.peers is not None or assignments.networks or has_closed:
             self._save_assignment()
         for task in assignments.tasks:
             self._assign(task)
@@ -246,7 +247,8 @@ class Worker:
             return
         advanced = not self._shutting_down and supervisor.advance_to(task.desired_state)
         known = supervisor.task
-        if advanced or task.dependencies != known.dependencies or task.reserved_names != known.reserved_names:
+        has_new_names = task.dependencies != known.dependencies or task.reserved_names != known.reserved_names
+        if advanced or has_new_names or task.closure != known.closure:
             self._context.records.save_task(task)
         supervisor.assigned.update(task)
 

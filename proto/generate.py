@@ -80,6 +80,7 @@ FILES = {
         api.bundles,
         api.backups,
         api.previews,
+        api.copies,
         api.restore_points,
         api.restores,
         api.refreshes,

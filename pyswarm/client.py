@@ -423,6 +423,16 @@ class Client:
         request = api.UpdateRequest(kind="service", id=job.id, schedule_paused=False)
         return cast("Service", unbox(await self._send_write(methods.UPDATE, request)))
 
+    async def open_stack(self, stack: str) -> api.SwitchStackResponse:
+        """Let a copy act on the world with its original's data. This needs the operator role for both stacks."""
+        return await self._stub.unary(methods.SWITCH_STACK, api.SwitchStackRequest(stack=stack, is_open=True))
+
+    async def close_stack(self, stack: str, original: str = "") -> api.SwitchStackResponse:
+        """Close a copy. Raises Invalid if the stack is not known as one, unless you name its `original`."""
+        return await self._stub.unary(
+            methods.SWITCH_STACK, api.SwitchStackRequest(stack=stack, original=original)
+        )
+
     async def hold_replica(self, task: Task) -> Service:
         """Stop the replica that a task belongs to, until it is released, deployed or updated."""
         request = api.UpdateRequest(kind="service", id=task.service_id, hold_task=task.id)
@@ -604,6 +614,9 @@ class Client:
     async def open_preview(self, request: api.PreviewRequest) -> Preview:
         return await self._stub.unary(methods.OPEN_PREVIEW, request)
 
+    async def copy_stack(self, request: api.CopyStackRequest) -> api.CopyPlan:
+        return await self._stub.unary(methods.COPY_STACK, request, timeout=300)
+
     async def allow_in_previews(self, request: api.AllowInPreviewsRequest) -> None:
         await self._stub.unary(methods.ALLOW_IN_PREVIEWS, request)
 
@@ -741,6 +754,11 @@ class Client:
     ) -> None:
         """Set and remove variables for the stack's next deploys. Raises NotFound if one in `unset` is not stored."""
         await self._send_write(methods.CHANGE_VARIABLES, _build_variable_change(stack, values, unset))
+
+    async def pass_variables(self, stack: str, original: str, names: Sequence[str]) -> None:
+        """Store another stack's values of these variables for the stack's next deploys. Raises NotFound."""
+        request = api.PassVariablesRequest(stack=stack, original=original, names=tuple(names))
+        await self._stub.unary(methods.PASS_VARIABLES, request)
 
     async def replaced_variables(self, stack: str, *, reveal: bool = False) -> Sequence[api.ReplacedVariable]:
         """Return the values that stored variables have lost in the last 14 days. They are empty unless `reveal`."""

@@ -769,6 +769,8 @@ class ServiceSpec(Message):
     their last tasks remain, for inspection and for `compose start`."""
     pre_deploy: tuple[str, ...] = ()
     """A command that a stack deploy runs once, with the new spec, before it changes any service."""
+    scrub: tuple[str, ...] = ()
+    """A command that cleans the data that the stack has got from another one, before any service starts on it."""
     auto_update: float | None = None
     """Seconds between checks of whether the image's tag points to a new image; None disables automatic updates. It
     applies only to services in a stack."""

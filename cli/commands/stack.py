@@ -33,7 +33,7 @@ lazy from cli.commands.service import show_tasks
 lazy from cli.output import rows
 lazy from cli.output.status import service_columns, stack_columns
 lazy from cli.parsing import values
-lazy from cli.removal import fetch_kept, reporting_kills, show_kept
+lazy from cli.removal import fetch_kept, reporting_kills, show_kept, wait_for_data
 lazy from cli.summaries import fetch_services, fetch_summaries
 lazy from pyswarm.client import Client
 lazy from pyswarm.docker.gotemplate import Struct
@@ -47,9 +47,11 @@ ENTRIES = {
         "cli.releases.restore_points:backups", "List the times that a stack can be restored to."
     ),
     "cancel": Entry("cli.releases.cancel:cancel", "Cancel the deploy that is in progress."),
+    "close": Entry("cli.releases.closing:close_stack", "Keep a copy from acting on the world."),
     "config": Entry(
         "cli.releases.deploy:config", "Output the final config file, after merges and interpolations."
     ),
+    "copy": Entry("cli.releases.copy:copy", "Start a temporary stack with another's code and data."),
     "deploy": Entry("cli.releases.deploy:deploy", "Deploy a new stack or update an existing stack."),
     "deploy-log": Entry(
         "cli.releases.logs:deploy_log", "Show the build and pre_deploy output of a revision."
@@ -63,10 +65,14 @@ ENTRIES = {
         "cli.releases.importing:import_",
         "Convert Traefik labels or a Coolify template to an ordinary Compose file.",
     ),
+    "keep": Entry("cli.releases.copy:keep", "Keep a temporary copy until you remove it."),
     "key": Entry("cli.releases.key:key", "Print the public age key for a stack's SOPS files."),
     "logs": Entry("cli.releases.logs:stack_logs", "Fetch the logs of a stack's services."),
     "maintenance": Entry(
         "cli.releases.maintenance:maintenance", "Show visitors a maintenance page instead of a stack's sites."
+    ),
+    "open": Entry(
+        "cli.releases.closing:open_stack", "Let a closed copy act on the world with its original's data."
     ),
     "plan": Entry("cli.releases.deploy:plan", "Show what a deploy would change, without changing anything."),
     "restart": Entry("cli.releases.restart:restart", "Restart a stack's services with a rolling update."),
@@ -104,7 +110,7 @@ async def list_stacks(client: Client, format: str, quiet: bool) -> None:
     layout = STACKS
     if not (format or quiet):
         summaries = await fetch_summaries(client, [each["Name"] for each in shown])
-        shown, layout = with_more_columns(shown, layout, stack_columns(summaries))
+        shown, layout = with_more_columns(shown, layout, stack_columns(summaries, current_app().now()))
     click.echo(formatted(shown, layout, format, quiet), nl=False)
 
 
@@ -197,9 +203,12 @@ async def remove(
             click.echo(action_line(replace(action, action="remove")))
         removed.append(name)
         if name in previews:
-            warn("It is a preview, so its volumes and variables are deleted too")
+            kind = "temporary copy" if previews[name].is_copy else "preview"
+            warn(f"It is a {kind}, so its volumes and variables are deleted too")
         show_kept(kept)
     if not detach:
         async with reporting_kills(client, removed):
             for name in removed:
                 await wait_until_gone(client, name, warn, current_app().clock, timeout=timeout)
+        for name in previews.keys() & removed:  # only then is its name free again
+            await wait_for_data(client, previews[name])

@@ -17,7 +17,7 @@ from cli.summaries import fetch_snapshot
 from pyswarm.api.history import MAX_FAILURES
 from pyswarm.diagnosis import explanations
 from pyswarm.diagnosis.explanations import Answer, Snapshot
-from pyswarm.diagnosis.stacks import list_deploy_warnings
+from pyswarm.diagnosis.stacks import describe_closed, list_deploy_warnings
 from pyswarm.diagnosis.stacks import names as stack_names
 from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import NoSuchObject, NotFound
@@ -64,6 +64,7 @@ def why(names: tuple[str, ...]) -> int:
         for name in names or stack_names(cluster):
             for line in deploy_warnings(name, list_deploy_warnings(name, cluster)):
                 click.echo(line)
+        _show_closed(names or stack_names(cluster), cluster)
         for name in names:
             await _show_notes(client, name, cluster)
             await _show_failures(client, name, cluster, answers)
@@ -140,6 +141,16 @@ async def _show(client: Client, answer: Answer) -> None:
         click.echo("\n".join(f"    {line}" for line in lines[-5:]))
     for text in answer.todo:
         click.echo(paragraph(text, "  > ", "    "))
+
+
+def _show_closed(names: Sequence[str], cluster: Snapshot) -> None:
+    """Say which of these stacks, or of the stacks of these services, tasks and domains, are closed."""
+    stacks = {*names, *(stack_of(s) for s in cluster.known.services.values() if s.spec.name in names)}
+    stacks |= {stack_of(task) for task in cluster.tasks if task.id in names or task.name in names}
+    stacks |= {domain.stack for domain in cluster.domains if domain.host in names}
+    for stack in sorted(stacks - {""}):
+        if text := describe_closed(stack, cluster):
+            click.echo(paragraph(f"{stack}: {text}", rest="  "))
 
 
 async def _show_notes(client: Client, name: str, cluster: Snapshot) -> None:

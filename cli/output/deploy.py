@@ -82,6 +82,11 @@ class _Display:
                 self._show_build(event)
             case events.BuildOutput():
                 pass  # `BuildProgress` has the same lines
+            case events.Rehearsing(line):
+                self._release()
+                self._progress(line)
+            case events.Rehearsed():
+                warn(str(event))
             case events.Accepted(stack, actions):
                 self._show_accepted(stack, actions)
             case events.CheckpointStarted():

@@ -11,6 +11,7 @@ from cli.app import warn
 from cli.output import domains, screen
 from cli.output.wrap import paragraph
 from cli.summaries import fetch_summary
+from deployer.events import Rehearsed
 from pyswarm.errors import PyswarmError
 from pyswarm.identity.stack_names import member_key
 from pyswarm.plumbing.concurrency import both
@@ -49,7 +50,9 @@ async def show_outcome(
     click.echo("\n".join(lines))
 
 
-async def outcome_json(client: Client, stack: str, response: DeployResponse) -> str:
+async def outcome_json(
+    client: Client, stack: str, response: DeployResponse, rehearsed: Rehearsed | None
+) -> str:
     """Return a deploy's outcome for programs. `url` is the first of `urls`, or None."""
     summary, revision = await fetch_summary(client, stack), response.stack_revision
     by_service = {
@@ -64,6 +67,7 @@ async def outcome_json(client: Client, stack: str, response: DeployResponse) -> 
         "url": next(iter(urls), None),
         "urls": urls,
         "services": by_service,
+        "rehearsal": rehearsed and asdict(rehearsed),
     }
     return json.dumps(outcome, indent=2)
 

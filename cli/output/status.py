@@ -8,7 +8,7 @@ import click
 
 from cli.output.wrap import paragraph
 from pyswarm.diagnosis.health import Level
-from pyswarm.diagnosis.stacks import Problem, ServiceSummary, StackSummary
+from pyswarm.diagnosis.stacks import PreviewSummary, Problem, ServiceSummary, StackSummary
 from pyswarm.docker import human
 from pyswarm.remote.overview import Overview
 from pyswarm.rules.services.schedule_summary import ScheduleSummary
@@ -31,10 +31,12 @@ def state(summary: StackSummary | ServiceSummary) -> str:
     return f"{summary.state}, {summary.running}/{summary.desired}" if summary.desired else summary.state
 
 
-def stack_columns(stacks: Sequence[StackSummary]) -> dict[str, list[str]]:
+def stack_columns(stacks: Sequence[StackSummary], now: float) -> dict[str, list[str]]:
     """Return the columns that `stack ls` adds to Docker's."""
+    expiries = [_expiry(stack.preview, now) if stack.preview else "" for stack in stacks]
     return {
         "State": [state(stack) for stack in stacks],
+        **({"Expires": expiries} if any(expiries) else {}),
         "URL": [next((address.url for address in stack.addresses), "") for stack in stacks],
     }
 
@@ -80,7 +82,7 @@ def cluster_screen(overview: Overview, now: float) -> str:
         _job_table({service.name: service for service in (*members, *overview.services)}, now),
         [] if stack_rows or service_rows else [empty],
         *(_problem(problem, ()) for problem in dict.fromkeys(problems)),
-        *(maintenance_notice(each) for stack in overview.stacks for each in (stack, *stack.previews)),
+        *(stack_notices(each) for stack in overview.stacks for each in (stack, *stack.previews)),
         *(deploy_warnings(stack.name, stack.warnings) for stack in overview.stacks),
         *(waiting_branches(stack) for stack in overview.stacks),
     )
@@ -107,7 +109,7 @@ def stack_screen(stack: StackSummary, now: float, logs: Mapping[str, Sequence[st
             *_preview(stack, now),
             *_revision(stack, now),
         ],
-        maintenance_notice(stack),
+        stack_notices(stack),
         _table(("URL", "SERVICE"), addresses),
         _table(("SERVICE", "STATE", "NODES", "IMAGE"), services),
         _job_table({service.short_name: service for service in stack.services}, now),
@@ -125,10 +127,10 @@ def preview_table(previews: Sequence[StackSummary], now: float) -> Iterator[str]
         (
             (
                 details.name,
-                "branch" if details.branch else "files",
+                "copy" if details.is_copy else "branch" if details.branch else "files",
                 _colored_state(stack),
                 _span(max(0, now - details.created_at)),
-                f"in {_span(max(0, details.expires_at - now))}",
+                _expiry(details, now),
             ),
             [*map(str, stack.addresses)],
         )
@@ -142,8 +144,10 @@ def preview_problems(previews: Sequence[StackSummary]) -> list[Iterator[str]]:
     return [_problem(problem, ()) for stack in previews for problem in _root_problems(stack)[:1]]
 
 
-def maintenance_notice(stack: StackSummary) -> list[str]:
-    return [paragraph(f"{stack.name}: {stack.maintenance}", rest="  ")] if stack.maintenance else []
+def stack_notices(stack: StackSummary) -> list[str]:
+    return [
+        paragraph(f"{stack.name}: {text}", rest="  ") for text in (stack.closed, stack.maintenance) if text
+    ]
 
 
 def deploy_warnings(stack: str, warnings: Iterable[str]) -> list[str]:
@@ -158,13 +162,20 @@ def waiting_branches(stack: StackSummary) -> Iterator[str]:
 
 
 def _name(stack: StackSummary) -> str:
-    return f"  preview {stack.preview.name}" if stack.preview else stack.name
+    if stack.preview is None:
+        return stack.name
+    return f"  {'copy' if stack.preview.is_copy else 'preview'} {stack.preview.name}"
+
+
+def _expiry(details: PreviewSummary, now: float) -> str:
+    return "never" if details.expires_at is None else f"in {_span(max(0, details.expires_at - now))}"
 
 
 def _preview(stack: StackSummary, now: float) -> Iterator[str]:
     if details := stack.preview:
         kind = "Private preview" if details.private else "Preview"
-        yield f"{kind} {details.name} of {details.of}, expires in {_span(max(0, details.expires_at - now))}"
+        kind = "Copy" if details.is_copy else kind
+        yield f"{kind} {details.name} of {details.of}, expires {_expiry(details, now)}"
 
 
 def _job_table(services: Mapping[str, ServiceSummary], now: float) -> Iterator[str]:

@@ -23,6 +23,7 @@ from cli.output.domains import show_addresses
 from cli.parsing.parameters import DURATION
 from cli.releases import project
 from cli.releases.earlier_choice import EarlierChoice
+from deployer.events import Event, Rehearsed
 from pyswarm.api import DeployResponse, PlanReport, Release
 from pyswarm.identity.stack_names import stack_filter
 from pyswarm.rules.stacks.checkpoints import is_at_checkpoint
@@ -230,6 +231,12 @@ def _refuse_options(names: Sequence[str], problem: str) -> None:
     help="Restart all services with new anonymous volumes. The previous volumes are not deleted.",
 )
 @click.option("--atomic", is_flag=True, help="Undo the deploy if it fails or --timeout expires.")
+@click.option(
+    "--rehearse/--no-rehearse",
+    default=False,
+    help="First run the release on a temporary copy of the stack's data, and deploy only if it works there. "
+    "With --git: for each commit.",
+)
 @click.option("-m", "--message", default="", help="A description of this deploy, shown by `stack history`.")
 @risk_options
 def deploy(arguments: Sequence[str], **options: Any) -> None:
@@ -250,6 +257,8 @@ def deploy(arguments: Sequence[str], **options: Any) -> None:
             deploy_from_git(name, options)
         return
     _refuse_options(_GIT_ONLY, "needs --git")
+    if options["rehearse"] and (options["watch"] or options["preview"] is not None):
+        raise click.UsageError("--rehearse cannot be combined with --watch or --preview")
     if options["watch"]:
         _watch(sources, name, options)
         return
@@ -267,15 +276,23 @@ def deploy(arguments: Sequence[str], **options: Any) -> None:
                     options["reveal"],
                 )
             return
+        rehearsed: Rehearsed | None = None
+
+        def on_event(event: Event) -> None:
+            nonlocal rehearsed
+            if isinstance(event, Rehearsed):
+                rehearsed = event
+            show(event)
+
         with redirect_stdout(sys.stderr) if options["format"] == "json" else nullcontext():
             async with deploy_display(quiet=quiet, hold_routine=True, verify_lines=docker_form) as show:
-                response = await deployment.deploy(client, stack, settings, show)
+                response = await deployment.deploy(client, stack, settings, on_event)
             if settings.wait and not quiet:
                 await _show_deployed(client, stack, response, docker_form)
             else:
                 await _show_accepted(client, stack, response, settings.wait)
         if options["format"] == "json":
-            click.echo(await outcome_json(client, stack.name, response))
+            click.echo(await outcome_json(client, stack.name, response, rehearsed))
 
     project.run_with_stack(sources, name, options["preview"], work, deploying=not options["dry_run"])
 
@@ -289,6 +306,7 @@ def _deploy_options(loaded: Stack, options: Mapping[str, Any]) -> Options:
         wait=not options["detach"],
         timeout=options["timeout"],
         repeat_notes=options["dry_run"],
+        rehearse=options["rehearse"],
     )
 
 

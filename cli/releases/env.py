@@ -14,11 +14,12 @@ from cli.lazy import LazyGroup
 from cli.output.table import Layout, formatted, row
 from cli.parsing import text_input
 from cli.project import stack_argument
-from cli.releases.project import previews_option, stored_name
+from cli.releases.project import copies_option, previews_option, stored_name
 from pyswarm.api import VariableRecipe
 from pyswarm.docker import human
 from pyswarm.errors import Invalid
-from pyswarm.identity.stack_names import owner_of
+from pyswarm.identity.stack_names import copies_name, owner_of
+from pyswarm.objects import GitSource
 from pyswarm.plumbing import user_text
 from pyswarm.rules.secrets.values import HIDDEN
 from pyswarm.rules.stacks.generated_values import ALPHABETS, DEFAULT_LENGTH, MAX_LENGTH, MIN_LENGTH
@@ -49,20 +50,30 @@ def env() -> None:
 @format_option
 @quiet_option("Only display names.")
 @previews_option
+@copies_option
 @read_only
 async def list_variables(
-    client: Client, stack: str, replaced: bool, reveal: bool, format: str, quiet: bool, previews: bool
+    client: Client,
+    stack: str,
+    replaced: bool,
+    reveal: bool,
+    format: str,
+    quiet: bool,
+    previews: bool,
+    copies: bool,
 ) -> None:
     """List a stack's variables."""
     if replaced:
         now = current_app().now()
         rows = [
             row(Name=old.name, Value=old.value if reveal else HIDDEN, Replaced=human.ago(old.at, now))
-            for old in reversed(await client.replaced_variables(stored_name(stack, previews), reveal=reveal))
+            for old in reversed(
+                await client.replaced_variables(stored_name(stack, previews, copies), reveal=reveal)
+            )
         ]
         click.echo(formatted(rows, REPLACED_LAYOUT, format, quiet), nl=False)
         return
-    values = await client.variables(stored_name(stack, previews), reveal=reveal)
+    values = await client.variables(stored_name(stack, previews, copies), reveal=reveal)
     rows = [row(Name=name, Value=values[name] if reveal else HIDDEN) for name in sorted(values)]
     click.echo(formatted(rows, LAYOUT, format, quiet), nl=False)
     for record in await client.previews():
@@ -82,18 +93,34 @@ async def list_variables(
     metavar="NAME",
     help="Read this variable's value from stdin. Only a single-line value loses its final newline.",
 )
+@click.option(
+    "--from",
+    "original",
+    metavar="STACK",
+    shell_complete=complete_stacks(),
+    help="Take each NAME's value from this stack, without showing it.",
+)
 @deploy_option
 @previews_option
+@copies_option
 @risk_options
 def set_variables(
     stack: str,
     assignments: Sequence[str],
     files: Sequence[str],
     stdin_name: str | None,
+    original: str | None,
     deploy: bool,
     previews: bool,
+    copies: bool,
 ) -> None:
     """Store variables for a stack's next deploys. A NAME alone takes its value from your shell."""
+    stack = stored_name(stack, previews, copies)
+    if original is not None:
+        if not assignments or files or stdin_name or any("=" in name for name in assignments):
+            raise click.UsageError("--from takes only names: write `STACK --from ORIGINAL NAME...`")
+        current_app().run(lambda client: _pass_on(client, stack, original, assignments, deploy=deploy))
+        return
     if stdin_name is not None and "-" in files:
         raise click.UsageError("--stdin and --env-file - cannot both read standard input")
     values = _read_files(files) | dict(map(_parse_assignment, assignments))
@@ -101,7 +128,7 @@ def set_variables(
         values[stdin_name] = _read_value(stdin_name)
     if not values:
         raise click.UsageError("no variables were given: pass NAME=VALUE, --env-file FILE or --stdin NAME")
-    current_app().run(lambda client: _change(client, stored_name(stack, previews), values, (), deploy=deploy))
+    current_app().run(lambda client: _change(client, stack, values, (), deploy=deploy))
 
 
 @env.command()
@@ -143,6 +170,7 @@ async def generate(client: Client, stack: str, names: Sequence[str], length: int
 @click.option("--all", "everything", is_flag=True, help="Remove all the stack's variables.")
 @deploy_option
 @previews_option
+@copies_option
 @risk_options
 @connected
 async def unset(
@@ -152,26 +180,39 @@ async def unset(
     everything: bool,
     deploy: bool,
     previews: bool,
+    copies: bool,
 ) -> None:
     """Remove stored variables."""
-    stack = stored_name(stack, previews)
+    stack = stored_name(stack, previews, copies)
     if bool(names) == everything:
         raise click.UsageError("after the stack, either name the variables to remove, or pass --all")
     names = names or sorted({*await client.variables(stack), *await client.variable_operators(stack)})
     await _change(client, stack, {}, names, deploy=deploy)
 
 
-async def _change(
-    client: Client, stack: str, values: Mapping[str, str], removed: Sequence[str], *, deploy: bool
-) -> None:
+async def _find_repository(client: Client, stack: str, *, deploy: bool) -> GitSource | None:
+    """Return the stack's git connection. Raises Invalid if `--deploy` could not deploy the change."""
     from_git = await client.git_source(stack)
-    owner = owner_of(stack)
-    if deploy and owner != stack:
+    if deploy and owner_of(stack) != stack:
         raise Invalid(
-            "--deploy cannot be combined with --previews: deploy each preview that needs the change"
+            "--deploy cannot be combined with --previews or --copies: deploy each one that needs the change"
         )
     if deploy and not from_git:
         raise Invalid(f"stack {stack} has no repository: omit --deploy, and then run `pyswarm stack deploy`")
+    return from_git
+
+
+async def _pass_on(client: Client, stack: str, original: str, names: Sequence[str], *, deploy: bool) -> None:
+    from_git = await _find_repository(client, stack, deploy=deploy)
+    await client.pass_variables(stack, original, names)
+    click.echo("\n".join(names))
+    await _finish_change(client, stack, from_git, deploy=deploy)
+
+
+async def _change(
+    client: Client, stack: str, values: Mapping[str, str], removed: Sequence[str], *, deploy: bool
+) -> None:
+    from_git = await _find_repository(client, stack, deploy=deploy)
     await client.change_variables(stack, values, unset=removed)
     generated = {} if all(values.values()) else await client.generated_variables(stack)
     for name in (*values, *removed):
@@ -179,9 +220,17 @@ async def _change(
             _note_kept(stack, name)
         else:
             click.echo(name)
-    subject = f"stack {stack}" if owner == stack else f"the previews of {owner}"
+    await _finish_change(client, stack, from_git, deploy=deploy)
+
+
+async def _finish_change(client: Client, stack: str, from_git: GitSource | None, *, deploy: bool) -> None:
+    owner = owner_of(stack)
+    kind = stack.removeprefix(f"{owner}:")
+    subject = f"stack {stack}" if owner == stack else f"the {kind} of {owner}"
     warn(f"Changed the variables of {subject} on {current_app().cluster_description}")
-    if owner != stack:
+    if stack == copies_name(owner):
+        warn("This takes effect with the next copy or rehearsal")
+    elif owner != stack:
         warn("This takes effect with each preview's next deploy")
     elif deploy and from_git:
         await deploy_running(client, from_git)

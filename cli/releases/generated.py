@@ -113,6 +113,7 @@ class _Writer:
             dump="app-only" if spec.dump_app_only else spec.dump,
             cloud_metadata=container.cloud_metadata,
             pre_deploy=list(spec.pre_deploy),
+            scrub=list(spec.scrub),
             domains=[self._domain(route) for route in spec.domains],
         )
         return swarm_file.service(docker) | present(

@@ -41,6 +41,7 @@ from pyswarm.objects import GitSettings, GitSource, Reason, StackRevision
 from pyswarm.operations.redeploying import redeploy_commit
 from pyswarm.operations.volumes.warnings import anonymous_volume_warnings, reporting_left_data
 from pyswarm.plumbing.concurrency import run_concurrently
+from pyswarm.protocol import number_of
 from pyswarm.remote import releases
 from pyswarm.remote.resuming import MAX_OUTAGE, RetryWindow
 from pyswarm.rules.stacks.git import check_settings
@@ -79,6 +80,8 @@ def deploy_from_git(stack_name: str | None, options: Mapping[str, Any]) -> None:
         request = await _connection(client, stack_name, options)
         name, settings = request.stack, request.settings
         previous = await client.git_source(name)
+        if settings.rehearse:
+            await _refuse_older_managers(client)
         if will_ask():
             await client.expect_commit(request)
         notes = await client.stack_notes(name)
@@ -99,6 +102,15 @@ def deploy_from_git(stack_name: str | None, options: Mapping[str, Any]) -> None:
         await _show_deploy(client, name, options, notes.known)
 
     current_app().run(work)
+
+
+async def _refuse_older_managers(client: Client) -> None:
+    """A leader of 0.10.0 would deploy commits without their rehearsal."""
+    for node in await client.nodes():
+        if node.manager_status and 0 < number_of(node.description.engine_version) <= number_of("0.10.0"):
+            raise Invalid(
+                f"manager {node.hostname_or_id} cannot rehearse commits: run `pyswarm upgrade` first"
+            )
 
 
 def plan_from_git(
@@ -135,6 +147,7 @@ async def _connection(
         privileged=options["privileged"],
         compose_defaults=stack_name is None,
         previews=tuple(options.get("previews", ())),
+        rehearse=options.get("rehearse", False),
     )
     name = stack_name or options["project_name"]
     if name or stack_name is not None:
@@ -275,7 +288,8 @@ async def _wait_for_revision(client: Client, name: str, quiet: bool) -> GitSourc
         if source.trouble or not source.requested:
             return source
         if source.preparing not in ("", shown) and not quiet:
-            warn(f"Loading and building commit {source.preparing[:7]}")
+            work = "Loading, building and rehearsing" if source.settings.rehearse else "Loading and building"
+            warn(f"{work} commit {source.preparing[:7]}")
         shown = source.preparing
         await asyncio.sleep(releases.POLL)
 

@@ -24,6 +24,7 @@ _KEPT_SETTINGS = {
     "secret": "git_secret",
     "poll": "poll",
     "timeout": "timeout",
+    "rehearse": "rehearse",
 }
 """Maps fields of `GitSettings` to the command's parameters."""
 
@@ -44,7 +45,7 @@ def with_kept_settings(settings: GitSettings, previous: GitSource | None) -> Git
     by_admin = not previous.author_id or any(
         author.grant.role == "admin" and "git connection" in author.inputs for author in previous.authors
     )
-    chosen = sorted(kept.keys() - {"poll", "timeout"})
+    chosen = sorted(kept.keys() - {"poll", "timeout", "rehearse"})
     if chosen and settings.privileged and not (previous.settings.privileged or by_admin):
         raise Invalid(
             f"stack {previous.id}: --privileged does not keep the git settings that {previous.author} chose "

@@ -1,6 +1,5 @@
 """`pyswarm preview`: lists and removes previews, and lets them use other objects. `deploy --preview` makes one."""
 
-import asyncio
 from collections.abc import Sequence
 from typing import Literal
 
@@ -11,12 +10,13 @@ from cli.completers import complete_stacks
 from cli.lazy import LazyGroup
 from cli.output.status import state, waiting_branches
 from cli.output.table import Layout, formatted, row
+from cli.removal import wait_for_data
 from cli.summaries import fetch_summaries
 from pyswarm.api import AllowInPreviewsRequest
 from pyswarm.docker import human
 from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import PermissionDenied
-from pyswarm.objects import NodeState, Preview
+from pyswarm.objects import Preview
 from pyswarm.operations.removal import wait_until_gone
 from pyswarm.rules.domains.descriptions import utc
 lazy from pyswarm.client import Client
@@ -26,7 +26,6 @@ LAYOUT = Layout(
     others=("Branch", "Expires", "Of", "Private"),
     quiet="Name",
 )
-_POLL, _DATA_WAIT = 0.2, 60.0
 
 
 @click.group(cls=LazyGroup, entries={})
@@ -51,7 +50,7 @@ async def list_previews(client: Client, stack: str | None, format: str, quiet: b
             Created=human.ago(details.created_at, now),
             URL=next((address.url for address in each.addresses), ""),
             Branch=details.branch,
-            Expires=utc(details.expires_at),
+            Expires=utc(details.expires_at) if details.expires_at else "",
             Of=details.of,
             Private=details.private,
         )
@@ -95,26 +94,7 @@ async def remove_previews(client: Client, previews: Sequence[Preview], detach: b
         click.echo(f"Removing preview {each.name} of {each.of}, with its volumes")
     for each in () if detach else previews:
         await wait_until_gone(client, each.stack, warn, current_app().clock)
-        await _wait_for_data(client, each)
-
-
-async def _wait_for_data(client: Client, removed: Preview) -> None:
-    """Wait until the nodes that are up have deleted the preview's data, and name the nodes that still may have some."""
-    clock = current_app().clock
-    end = clock.monotonic() + _DATA_WAIT
-    while True:
-        previews = (each for record in await client.previews() for each in record.previews)
-        left = next(
-            (each for each in previews if each.stack == removed.stack and each.state != "active"), None
-        )
-        if left is None:
-            return
-        nodes = [node for node in await client.nodes() if left.state != "cleared" or node.id in left.nodes]
-        if clock.monotonic() > end or not any(node.status.state == NodeState.READY for node in nodes):
-            if names := ", ".join(sorted(node.hostname_or_id for node in nodes)):
-                warn(f"note: any data of preview {removed.name} on {names} is deleted as soon as possible")
-            return
-        await asyncio.sleep(_POLL)
+        await wait_for_data(client, each)
 
 
 @preview.command()

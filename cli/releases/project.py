@@ -13,7 +13,7 @@ from cli.compose_files import Sources, explained, show_warnings
 from cli.parsing import text_input
 from cli.releases.earlier_choice import EarlierChoice
 from pyswarm.errors import Invalid, PyswarmError, Unreachable
-from pyswarm.identity.stack_names import shared_name, stack_filter
+from pyswarm.identity.stack_names import copies_name, shared_name, stack_filter
 lazy from compose.files import shown_path
 lazy from compose.start import DEFAULT_FILES
 lazy from deployer.fetching import fetch_inputs, load_stack, reading_ahead
@@ -28,10 +28,17 @@ lazy from pyswarm.status.note_codes import NoteCode
 previews_option = click.option(
     "--previews", is_flag=True, help="Use what all the stack's previews share instead."
 )
+copies_option = click.option(
+    "--copies", is_flag=True, help="Use what only its temporary copies and rehearsals get instead."
+)
 
 
-def stored_name(stack: str, previews: bool) -> str:
-    """Return the name under which the variables and the key of a stack, or of its previews, are stored."""
+def stored_name(stack: str, previews: bool, copies: bool = False) -> str:
+    """Return the name under which the variables and the key of a stack, or of its previews or copies, are stored."""
+    if previews and copies:
+        raise click.UsageError("leave out --copies: they also get the values of --previews")
+    if copies:
+        return copies_name(stack)
     return shared_name(stack) if previews else stack
 
 

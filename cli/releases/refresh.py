@@ -12,14 +12,16 @@ from pyswarm.operations.backups.refresh import find_refresh_risks, plan_refresh,
 from pyswarm.operations.backups.restore_wording import describe_origin
 from pyswarm.plumbing.printable import plain
 from pyswarm.rules.backups.times import format_time
+from pyswarm.rules.tasks.closure import open_command
 lazy from pyswarm.client import Client
 
 _UNMATCHED: Mapping[UnmatchedCause, str] = {
-    "not-in-source": "stays as it is: {source} has no data under that name",
-    "not-in-target": "is not copied: {stack} uses no volume of that name",
+    "not-in-source": "stays as it is: {source} has no data under that name or at that path",
+    "not-in-target": "is not copied: {stack} has no volume of that name or at that path",
     "shared": "stays as it is: a service outside {stack} uses it",
     "scattered": "stays as it is: it is not on one node's own disk in both stacks",
     "bind": "is neither copied nor replaced: it is a directory of its node",
+    "excluded": "stays as it is: it is left out",
 }
 
 
@@ -43,8 +45,6 @@ async def plan_and_refresh(client: Client, request: PlanRefreshRequest, *, dry_r
     await show_outcome(
         client, plan.stack, f"{plan.stack} has a copy of the data of {plan.source}", brief=True
     )
-    for job in plan.jobs:
-        warn(f"Job {job} is paused. To resume it, run `pyswarm service resume {job}`")
     if replaced.way_back:
         warn(f"To undo this, run `{replaced.way_back}`")
 
@@ -77,9 +77,23 @@ def _show_plan(plan: RefreshPlan, request: PlanRefreshRequest) -> None:
     steps = (
         ("Stops {} for the switch, once the data is ready.", plan.stopped),
         ("Runs the migration of {}.", plan.migrating),
-        ("Pauses {} until `pyswarm service resume`.", plan.jobs),
+        (
+            "Runs the scrub of {}. Until that has succeeded, only databases and migrations run.",
+            plan.scrubbing,
+        ),
+        ("Runs {} on the copy.", plan.running),
+        ("Pauses {}." if plan.is_closed else "Keeps running {} on schedule.", plan.jobs),
     )
     lines += [f"  {text.format(', '.join(names))}" for text, names in steps if names]
+    if plan.is_closed:
+        lines.append(
+            f"  {plan.stack} will be closed, and reach nothing outside until `{open_command(plan.stack)}`."
+        )
+    else:
+        lines.append(
+            f"  {plan.stack} stays open, so its services can act on the copied data, as by sending mail. To prevent "
+            f"that, first run `pyswarm stack close {plan.stack}`."
+        )
     for line in lines:
         click.echo(plain(line))
 

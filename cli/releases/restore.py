@@ -66,15 +66,12 @@ async def restore(
         raise click.UsageError("specify either --at or --undo")
     if source is not None and undo:
         raise click.UsageError("specify either --from or --undo")
-    if source is not None and (only or excluded):
-        raise click.UsageError("--from cannot be combined with --only or --except")
     check_name(name)
     until = 0.0 if at is None else parse_time(at)
     if source is not None:
         check_name(source)
-        await plan_and_refresh(
-            client, PlanRefreshRequest(stack=name, source=source, at=until), dry_run=dry_run
-        )
+        refresh = PlanRefreshRequest(stack=name, source=source, at=until, only=only, excluded=excluded)
+        await plan_and_refresh(client, refresh, dry_run=dry_run)
         return
     request = PlanRestoreRequest(
         stack=name, goal="undo" if undo else "time", at=until, only=only, excluded=excluded

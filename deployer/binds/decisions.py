@@ -1,9 +1,9 @@
 """Decides what each of a project's relative binds becomes on the cluster. Does no I/O.
 
-In order: a path that already works on a node stays there, a path that nothing writes to is shipped as a bundle, and
-any other path is a volume."""
+In order: a path that already works on a node stays there, unless it has another stack's data. A path that nothing
+writes to is shipped as a bundle, and any other path is a volume."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import PurePosixPath
 
@@ -51,6 +51,8 @@ class Facts:
     deployed: Deployed
     on_nodes: Mapping[str, Sequence[Presence]]
     """The nodes that have a bind's source, by that absolute path."""
+    taken: Collection[str] = ()
+    """The nodes' paths that other stacks write to."""
     is_local: bool = True
     prefers_nodes: bool = False
     """Whether any path that a node has stays a bind, as in Docker's form of the command."""
@@ -70,6 +72,11 @@ def decide(facts: Facts) -> dict[str, Decision]:
     return decisions
 
 
+def is_taken(bind: Bind, facts: Facts) -> bool:
+    """Return whether the bind would write to another stack's data if it stayed on its node."""
+    return bind.writable and bind.source in facts.taken and facts.contents[bind.path].kind != "special"
+
+
 def _on_node(bind: Bind, facts: Facts, parents: Mapping[str, Decision]) -> OnNode | None:
     running, converted = facts.deployed.node_source(bind), facts.deployed.is_converted(bind.path)
     if running and (not bind.mode or (bind.mode == "node" and not facts.is_local)):
@@ -85,7 +92,7 @@ def _on_node(bind: Bind, facts: Facts, parents: Mapping[str, Decision]) -> OnNod
                 f"{bind.path} is not a path on the nodes: write an absolute path in place of `mode: node`"
             )
         return OnNode(bind.source, "you chose so")
-    if bind.mode or converted:
+    if bind.mode or converted or is_taken(bind, facts):
         return None
     for path, parent in parents.items():
         if isinstance(parent, OnNode) and (rest := below(bind.path, path)):
@@ -110,6 +117,8 @@ def _converted(bind: Bind, facts: Facts, parents: Mapping[str, Decision]) -> Shi
     if bind.mode == "copy":
         return _copied(bind, facts, root)
     is_data = before == "nothing" and not content.committed
+    if content.obstacle and content.kind != "file" and is_taken(bind, facts):
+        is_data = True  # what cannot be sent is the other stack's data
     if bind.mode == "data" or (is_data and bind.mode != "files"):
         return InVolume(root, "nothing")
     if content.obstacle:

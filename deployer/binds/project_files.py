@@ -23,6 +23,8 @@ from pyswarm import sops
 from pyswarm.api import KEPT_SECRET
 from pyswarm.docker import human
 from pyswarm.host import listed_files
+from pyswarm.identity.stack_names import stack_of
+from pyswarm.rules.volumes.directories import written_paths
 from pyswarm.sops.keyring import MAX_BYTES
 from pyswarm.specs import ServiceSpec
 from pyswarm.status.note_codes import NoteCode
@@ -53,6 +55,13 @@ async def convert(
     deployed = Deployed(stack.name, running, [volume.spec for volume in await client.volumes()])
     facts = await _gather(client, binds, stack.reader, deployed, on_event)
     facts = replace(facts, prefers_nodes=not stack.compose_defaults)
+    if any(facts.on_nodes.get(bind.source) and not deployed.node_source(bind) for bind in binds):
+        others = (
+            s.spec
+            for s in await client.services()
+            if stack_of(s) not in ("", stack.name) and not s.pending_delete
+        )
+        facts = replace(facts, taken=written_paths(m for spec in others for m in spec.task.container.mounts))
     decisions = decide(facts)
     layout = Layout(facts, decisions)
     await asyncio.to_thread(_refuse_unfetched, stack.project.directory, facts, decisions, layout)

@@ -1,7 +1,7 @@
 """Words each decision about a relative bind as one line."""
 
 from deployer.binds.colocation import is_spread
-from deployer.binds.decisions import Decision, Facts, InVolume, OnNode, Shipped
+from deployer.binds.decisions import Decision, Facts, InVolume, OnNode, Shipped, is_taken
 from deployer.binds.declared import Bind
 from pyswarm.rules.data.mounts import is_system_path
 
@@ -74,7 +74,12 @@ def not_shared(bind: Bind, outer: Bind | None, decision: Decision, facts: Facts)
 
 
 def other_stacks(bind: Bind, decision: Decision, facts: Facts) -> str:
-    """Return a warning if other stacks have a volume for what may be the same path outside the project, or ""."""
+    """Return a warning if other stacks use what may be the same path, and this one gets other files there, or ""."""
+    if isinstance(decision, InVolume) and is_taken(bind, facts):
+        return (
+            f"{bind.path} gets a volume of its own, because another stack writes to {bind.source}. To share that "
+            f"directory, deploy with `--bind {bind.path}=node`"
+        )
     stacks = () if isinstance(decision, OnNode) else facts.deployed.other_stacks_with(bind.path)
     if not stacks:
         return ""

@@ -19,6 +19,7 @@ from deployer.events import (
     Event,
     Listener,
     Notice,
+    Rehearsing,
     Uploading,
 )
 from deployer.notes import lasting_notice
@@ -125,6 +126,8 @@ def _masked(event: BuildEvent, masker: Masker) -> BuildEvent:
 
 def log_lines(event: Event) -> bytes:
     """Return the event's lines in a build log, if it has any. Each names the image, because builds run concurrently."""
+    if isinstance(event, Rehearsing):
+        return f"{event.line}\n".encode(errors="replace")
     if not isinstance(event, BuildProgress):
         return b""
     return "".join(f"{event.image} | {line}\n" for line in event.lines).encode(errors="replace")

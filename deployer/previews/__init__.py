@@ -1,2 +1,1 @@
-"""Previews: `inputs` has their variables and hosts, `conversion` turns specs into those that a preview may have, and
-`local_values` finds what one would get from this machine."""
+"""Previews: `inputs` has their variables and hosts, and `conversion` turns specs into those that a preview may have."""

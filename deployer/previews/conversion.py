@@ -19,7 +19,6 @@ from pyswarm.rules.stacks.preview_fields import OPT_OUT_LABELS, keep_listed
 from pyswarm.rules.tasks.route_ports import first_http
 from pyswarm.rules.users.label_registry import LABELS
 from pyswarm.specs import (
-    EVERYONE,
     IMAGE_LABEL,
     NetworkAttachmentSpec,
     NetworkSpec,
@@ -32,7 +31,6 @@ from pyswarm.specs import (
 from pyswarm.status.note_codes import NoteCode
 
 NAME_VARIABLE, URL_VARIABLE = "PYSWARM_PREVIEW", "PYSWARM_PREVIEW_URL"
-_MAX_LABEL = 63
 _IMAGE_CONTEXT = "docker-image://"
 
 
@@ -86,11 +84,6 @@ def origin(preview: Preview, host: str) -> str:
     return Route(host=host, tls=preview.settings.tls).url
 
 
-def side_host(preview: Preview, text: str) -> str:
-    suffix = previews.slug(text, _MAX_LABEL - len(preview.label) - 1)
-    return f"{preview.label}-{suffix}.{preview.settings.domain}"
-
-
 def with_own_domains(stack: Stack, preview: Preview) -> StackSpecs:
     """Return the specs without scheduled jobs and redirects, and with one of the preview's hosts for each of the
     project's. If the project has no domain, each service that publishes an HTTP port gets one."""
@@ -105,26 +98,19 @@ def with_own_domains(stack: Stack, preview: Preview) -> StackSpecs:
     }
     if not any(routes.values()):
         routes = {name: _port_routes(kept[name], stack.name) for name in routes}
-    hosts = _hosts([route.host for listed in routes.values() for route in listed], preview)
+    hosts = previews.map_hosts([route.host for listed in routes.values() for route in listed], preview)
 
     def converted(spec: ServiceSpec) -> ServiceSpec:
         spec = replace(
             spec,
-            domains=tuple(_own_route(route, hosts[route.host], preview) for route in routes[spec.name]),
+            domains=tuple(
+                previews.own_route(route, hosts[route.host], preview) for route in routes[spec.name]
+            ),
             depends_on=tuple(dependency for dependency in spec.depends_on if dependency.service in kept),
         )
         return overlapping_updates(spec, update=spec.update is None, rollback=spec.rollback is None)
 
     return replace(stack.specs, services=tuple(map(converted, kept.values())))
-
-
-def _own_route(route: Route, host: str, preview: Preview) -> Route:
-    """Return the route with the preview's host and `sign_in`."""
-    if preview.settings.sign_in:
-        route = replace(route, basic_auth="", open_paths=()).with_sign_in(route.sign_in or (EVERYONE,))
-    elif "sign_in" in preview.settings.ended:  # otherwise the route would keep the one that it got above
-        route = replace(route, ended=tuple(sorted({*route.ended, "sign_in"})))
-    return replace(route, host=host)
 
 
 def _port_routes(spec: ServiceSpec, stack: str) -> list[Route]:
@@ -134,18 +120,6 @@ def _port_routes(spec: ServiceSpec, stack: str) -> list[Route]:
     is_served = port and not spec.mode.kind.endswith("-job")
     protocol = "https" if port == 443 else "http"
     return [Route(host=member_key(stack, spec.name), port=port, protocol=protocol)] if is_served else []
-
-
-def _hosts(written: list[str], preview: Preview) -> dict[str, str]:
-    """Map each written host to one of the preview's. The first with the fewest labels becomes its main host."""
-    hosts = {host: host for host in written if previews.owns_host(preview, host)}
-    room = _MAX_LABEL - len(preview.label) - 1
-    for host in sorted(written, key=lambda host: ("*" in host, host.count("."))):
-        texts = (host.partition(".")[0].replace("*", "any"), host, host * room)
-        candidates = (preview.host, *(side_host(preview, text) for text in texts))
-        if host not in hosts:
-            hosts[host] = next(candidate for candidate in candidates if candidate not in hosts.values())
-    return hosts
 
 
 def _mark_service(spec: ServiceSpec, preview: Preview) -> ServiceSpec:

@@ -9,10 +9,11 @@ from deployer import variables
 from deployer.events import Notice
 from deployer.inputs import StackInputs
 from deployer.loading import Stack
-from deployer.previews.conversion import NAME_VARIABLE, URL_VARIABLE, origin, side_host, with_own_domains
+from deployer.previews.conversion import NAME_VARIABLE, URL_VARIABLE, origin, with_own_domains
 from pyswarm.api import PreviewRequest
 from pyswarm.identity.stack_names import member_key, shared_name
 from pyswarm.objects import Preview, PreviewSettings
+from pyswarm.rules.stacks.previews import side_host
 from pyswarm.specs import ServiceSpec
 lazy from pyswarm.client import Client
 

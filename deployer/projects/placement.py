@@ -10,7 +10,7 @@ from pyswarm.docker.container_state import began
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.objects import TaskState
 from pyswarm.rules.services.convergence.deadline import BLOCKED_TIMEOUT
-from pyswarm.rules.tasks.states import fits_nowhere, never_fits_pinned_node
+from pyswarm.rules.tasks.states import can_never_be_scheduled, fits_nowhere
 from pyswarm.rules.tasks.up_to_date import up_to_date
 
 
@@ -37,7 +37,7 @@ def _error(scope: Scope, container: Container) -> Unschedulable:
 def check(scope: Scope, ids: Collection[str]) -> None:
     """Raise Unschedulable if waiting cannot help a container of the services `ids` to be scheduled."""
     for container in _unscheduled(scope, ids):
-        if never_fits_pinned_node(container.task):
+        if can_never_be_scheduled(container.task):
             raise _error(scope, container)
 
 

@@ -74,6 +74,7 @@ _SERVICE_EXTRA = (
     ("domains", "Domains"),
     ("maintenance_page", "MaintenancePage"),
     ("pre_deploy", "PreDeploy"),
+    ("scrub", "Scrub"),
     ("auto_update", "AutoUpdate"),
     ("canary", "Canary"),
     ("dump", "Dump"),

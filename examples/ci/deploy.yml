@@ -1,34 +1,25 @@
-# A GitHub Actions workflow that deploys `main`, and keeps a preview of each pull request.
+# A GitHub Actions workflow that deploys `main`.
 # Copy it to .github/workflows/ in your project. "In a CI job" in docs/guides/remote-access.md has the set-up.
+#
+# It makes no previews, because a branch's job could read production's values with this credential. For previews, let
+# the cluster follow the repository instead: see "One for each branch" in docs/guides/previews.md.
 name: Deploy
 
 on:
   push:
     branches: [main]
-  pull_request:
-    types: [opened, synchronize, reopened]
-  # `pull_request` does not fire during a merge conflict, so it would miss the closing of such a pull request.
-  # This event runs only the base's code. Never check out the pull request's code for it.
-  pull_request_target:
-    types: [closed]
 
 permissions:
   contents: read
 
-# One run at a time for production, and for each preview.
-concurrency: deploy-${{ github.event.number || 'main' }}
+concurrency: deploy # one run at a time
 
 env:
   STACK: shop
-  PREVIEW: pr-${{ github.event.number }}
 
 jobs:
   deploy:
-    # Pull requests from forks and from Dependabot get no secrets, and so no preview.
-    if: >-
-      github.event_name == 'push' ||
-      (github.event.pull_request.head.repo.full_name == github.repository &&
-      github.event.pull_request.user.login != 'dependabot[bot]')
+    environment: production # it holds the secret, and admits only the branch `main`
     runs-on: ubuntu-latest
     timeout-minutes: 30
     steps:
@@ -50,14 +41,5 @@ jobs:
           printenv CONTEXT | pyswarm context import prod -
           pyswarm context use prod
 
-      - name: Deploy the preview
-        if: github.event_name == 'pull_request'
-        run: pyswarm deploy -p "$STACK" --preview "$PREVIEW" --timeout 10m
-
-      - name: Remove the preview
-        if: github.event_name == 'pull_request_target'
-        run: pyswarm preview rm "$STACK" "$PREVIEW"
-
       - name: Deploy to production
-        if: github.event_name == 'push'
         run: pyswarm deploy -p "$STACK" --atomic --timeout 10m

@@ -65,6 +65,7 @@ def may_enter(access: Access, view: View, task: Task) -> bool:
     has privileges that only an administrator can grant."""
     return access.everything or (
         access.may("operator", stack_of(task))
+        and stack_of(task) not in access.withheld
         and not is_privileged(view, task.spec)
         and not reserved_hosts.served_by(view, view.get(Service, task.service_id))
     )
@@ -157,7 +158,7 @@ def _routes(access: Access, view: View, arguments: Arguments) -> bool:
         return False
     services = (view.get(Service, str(route).partition("@")[0]) for route in cast("list[object]", routes))
     return access.may_in_any_stack("viewer") and all(
-        each is not None and access.sees(each) for each in services
+        each is not None and access.sees_output(each) for each in services
     )
 
 
@@ -190,6 +191,7 @@ RULES: Mapping[str, Rule] = {
     ),
     "volume.put-back": _put_back,
     "volume.rm": _volume,
+    "volume.room": _volume,
     "volume.seed": _seed,
     "volume.merge": _merge,
     "volume.swap-obstacle": _volume,
@@ -204,6 +206,30 @@ RULES: Mapping[str, Rule] = {
     ),
     **dict.fromkeys((*_FILE_VERBS, "task.forward", "task.user", "database.dump"), _may_exec),
 }
+
+
+_DATA_VERBS = (
+    *_FILE_VERBS,
+    *("task.forward", "task.health", "task.top", "database.dump", "log.fetch", "volume.seed", "volume.merge"),
+    *(
+        "volume.kept-files",
+        "volume.kept-extract",
+        "volume.extract",
+        "volume.backup-files",
+        "volume.backup-find",
+    ),
+)
+"""The commands that show or pass on a stack's data."""
+
+
+def _authorize_data(access: Access, view: View, arguments: Arguments) -> None:
+    if task := _target_task(view, arguments):
+        access.authorize_data(stack_of(task))
+    for name in (str(arguments.get(key) or "") for key in ("name", "source")):
+        volume = view.by_name(Volume, name) or find_removed(select_kept(view.volumes(), name))
+        for stack in access.withheld:
+            if stack_of(volume) == stack if volume else is_member_name(stack, name):
+                access.authorize_data(stack)
 
 
 def arguments_of(command: NodeCommand) -> Arguments:
@@ -222,6 +248,8 @@ def authorize(access: Access, view: View, command: NodeCommand) -> NodeCommand:
         return command
     arguments = arguments_of(command)
     directories.authorize_command(access.name, command.verb, arguments)
+    if command.verb in _DATA_VERBS:
+        _authorize_data(access, view, arguments)
     if command.verb == BuildImage.verb:
         stack = str(arguments.get("stack", ""))
         if IS_ALWAYS_CONFINED.holds(view.stack(stack).kind) and access.may("operator", stack):

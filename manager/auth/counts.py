@@ -84,7 +84,7 @@ def check_request(view: View, request: object, visible: Callable[[Object], bool]
             _check_length("volumes", request.code.older_files if request.code else (), MAX_FILTERS)
             for spec in filter(None, (request.spec, request.upgraded_from)):
                 check_request(view, api.CreateRequest(spec=api.SpecBox(service=spec)), visible)
-        case api.PlanRestoreRequest():
+        case api.PlanRestoreRequest() | api.PlanRefreshRequest():
             _check_length("volumes", request.only + request.excluded, MAX_FILTERS)
         case api.CopyVolumesRequest():
             _check_length("volumes", request.scratch, MAX_FILTERS)
@@ -92,6 +92,8 @@ def check_request(view: View, request: object, visible: Callable[[Object], bool]
             _check_length("volumes", request.volumes, MAX_NAMES)
         case api.GenerateVariablesRequest():
             _check_length("variables", request.recipes, MAX_VARIABLES)
+        case api.PassVariablesRequest():
+            _check_length("variables", request.names, MAX_NAMES)
         case api.ChangeVariablesRequest():
             _check_length("variables", (*request.values, *request.unset), MAX_NAMES)
         case _:

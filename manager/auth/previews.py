@@ -95,7 +95,7 @@ def _find_objections(view: View, preview: Preview, spec: Message) -> Iterator[tu
         hosts = {route.host for route in spec.domains}
         for host in sorted(host for host in hosts if not rules.owns_host(preview, host)):
             yield f"cannot have the domain {host}: its own is {preview.host}", host
-        if len(hosts.union(_hosts(view, preview))) > rules.MAX_HOSTS:
+        if len(hosts.union(_hosts(view, preview))) > rules.MAX_HOSTS and not preview.is_rehearsal:
             yield f"has at most {rules.MAX_HOSTS} hosts", hosts
         for image in _find_production_builds(view, preview, images_of(spec), aliases={}):
             yield _USES_BUILD.format(image), image
@@ -134,6 +134,8 @@ def _find_production_builds(
     def is_own(name: str) -> bool:
         return familiar(name).startswith(rules.image_prefix(preview.stack))
 
+    if preview.is_copy:  # it is there to run them, and no branch deploys to it
+        return []
     return select_builds(images, identify_builds(view, preview.of), aliases, is_own)
 
 

@@ -20,6 +20,7 @@ from manager.auth import counts, directories, previews, privileges, quotas, rese
 from manager.auth.claims import ClaimCheck
 from manager.core.built_in import DEFAULT_NETWORK
 from manager.core.state import Changed, View, named_volumes
+from manager.mounts.anonymous_places import list_anonymous_places
 from manager.secrets.backup_secrets import meant_for_backups
 from pyswarm.api import DeployRequest
 from pyswarm.docker.labels import LENT_TO, is_lent_to
@@ -69,6 +70,8 @@ class Access:
     """The Unix time at which the session expires, or 0 for never."""
     takes_free_names: bool = field(default=False, kw_only=True)
     """Whether a stack's objects may have names without its prefix, although the roles cover only certain stacks."""
+    withheld: frozenset[str] = field(default=frozenset(), kw_only=True)
+    """The closed stacks for which the user has a role, but none for their original. She may not read their data."""
 
     @property
     def everything(self) -> bool:
@@ -100,6 +103,18 @@ class Access:
         if self.grants is None or isinstance(obj, (Node, Cluster)) or self.may("viewer", stack_of(obj)):
             return True
         return any(_shared_with(obj, stack) for stack in self.stacks("viewer"))
+
+    def sees_output(self, obj: Object) -> bool:
+        """Return whether the user may read what a service or task prints."""
+        return self.sees(obj) and stack_of(obj) not in self.withheld
+
+    def authorize_data(self, stack: str) -> None:
+        """Raise PermissionDenied if the stack's data is withheld. The caller checks the role for the stack itself."""
+        if stack in self.withheld:
+            raise PermissionDenied(
+                f"{self.name} may not read the data or logs of stack {stack}, which is a closed copy: this requires a "
+                f"role for its original, until an operator of both runs `pyswarm stack open {stack}`"
+            )
 
     def may_use(self, obj: Object, stack: str) -> bool:
         """Return whether the user may use the object (a network, volume, secret or config) in a service of this
@@ -371,7 +386,8 @@ def _serving_fields(service: Service | None) -> object:
     if service is None or service.pending_delete:
         return None
     spec = service.spec
-    return replace(spec.task, force_update=0), spec.domains, spec.endpoint, spec.auto_update, spec.pre_deploy
+    commands = spec.pre_deploy, spec.scrub
+    return replace(spec.task, force_update=0), spec.domains, spec.endpoint, spec.auto_update, commands
 
 
 def _changed_routes(before: Object | None, after: Service) -> list[Route]:
@@ -397,13 +413,17 @@ def _authorize_domains(view: View, before: Object | None, after: Service) -> Non
 
 
 def _is_named_by_managers(view: View, obj: Object) -> bool:
-    """Return whether this is a scratch volume, a removal's restore point, or a removed volume that comes back."""
+    """Return whether this is a scratch volume, a removal's restore point, a removed volume that comes back, or an
+    anonymous volume for another stack's data."""
     if not isinstance(obj, Volume):
         return False
     stack = view.stack(stack_of(obj))
-    removed = {entry.name for point in stack.restore_points for entry in point.volumes if entry.owner}
-    removed.update(kept.original.name for kept in stack.members(Volume) if kept.original)
-    return obj.is_scratch or bool(obj.original) or obj.spec.name in removed
+    names = {entry.name for point in stack.restore_points for entry in point.volumes if entry.owner}
+    names.update(kept.original.name for kept in stack.members(Volume) if kept.original)
+    replacement = (view.get(Volume, obj.id) or obj).replacement  # it is begun after the record is made
+    if replacement and (source := replacement.source_stack):
+        names.update(place.spec.name for place in list_anonymous_places(view, stack_of(obj), source))
+    return obj.is_scratch or bool(obj.original) or obj.spec.name in names
 
 
 def _authorize_owners(view: View, spec: ServiceSpec, used: Iterable[_Lendable]) -> None:
@@ -490,7 +510,12 @@ def _access_of_user(view: View, user: User, until: float = 0.0) -> Access:
     grants = (
         None if any(grant.role == "admin" for grant in user.grants) else _with_previews(view, user.grants)
     )
-    return Access(name=user.name, user_id=user.identity, grants=grants, until=until)
+    access = Access(name=user.name, user_id=user.identity, grants=grants, until=until)
+    settings = {stack: view.stack(stack).copy_setting for stack in access.stacks("viewer")}
+    withheld = (
+        s for s, copy in settings.items() if copy.is_closed and not access.may("viewer", copy.original)
+    )
+    return replace(access, withheld=frozenset(withheld))
 
 
 def _with_previews(view: View, grants: tuple[Grant, ...]) -> tuple[Grant, ...]:
@@ -581,9 +606,9 @@ def _access_fields(view: View, spec: ServiceSpec) -> object:
     For a service with privileged access to its node, the result includes further fields, such as placement, published
     ports and labels. Labels matter because templates in the spec can read them.
     """
-    task = spec.task
+    task, commands = spec.task, (spec.pre_deploy, spec.scrub)
     more = (
-        (task.placement, spec.endpoint, spec.labels, spec.volumes_per_slot, spec.auto_update, spec.pre_deploy)
+        (task.placement, spec.endpoint, spec.labels, spec.volumes_per_slot, spec.auto_update, commands)
         if is_privileged(view, task)
         else ()
     )

@@ -71,8 +71,9 @@ def _references(obj: Object | None) -> tuple[str, set[str]]:
 
 
 def _uploaded(view: View, stack: str, id: str) -> StoredBundle:
-    bundle = view.get(StoredBundle, id)
-    if bundle is None or bundle.stack != stack or not all(chunk.stored for chunk in bundle.chunks):
+    bundle, preview = view.get(StoredBundle, id), view.stack(stack).preview
+    owners = (stack, preview.of) if preview and preview.is_copy else (stack,)
+    if bundle is None or bundle.stack not in owners or not all(chunk.stored for chunk in bundle.chunks):
         owner = f"stack {stack}" if stack else "a service outside a stack"
         raise Invalid(
             f"{owner} has no bundle {id[:12]}: ship the files with `pyswarm stack deploy` from the project's directory"

@@ -21,7 +21,8 @@ from pyswarm.api import ExecInputMessage, NodeCommand, methods
 from pyswarm.api.methods import AnyMethod, Duplex, ServerStream, Unary
 from pyswarm.errors import Conflict, PermissionDenied, PyswarmError
 from pyswarm.identity.mentions import display_name
-from pyswarm.objects import Cluster, Task
+from pyswarm.identity.stack_names import stack_of
+from pyswarm.objects import Cluster, StackOrder, Task
 from pyswarm.plumbing.clock import Clock
 from pyswarm.plumbing.concurrency import until_cut
 from pyswarm.transport.rpc import Peer, Servicer
@@ -145,6 +146,7 @@ class Authorizer:
         if first.start is None:
             return first
         task = query.find(view, "task", first.start.task, access.sees)
+        access.authorize_data(stack_of(task))
         if not isinstance(task, Task) or not command_permissions.may_enter(access, view, task):
             raise PermissionDenied(
                 f"{access.name} may not exec in or attach to {display_name(task)}: this requires the "
@@ -191,10 +193,10 @@ class Authorizer:
                 self._streams.pop((peer, access), None)
 
     def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
-        if not self._streams or not any(_affects_users(changed) for changed in changes):
-            return
-        for (peer, access), tasks in self._streams.items():
-            if self._current_access(peer) != access:
+        affects_users, closes = any(map(_affects_users, changes)), any(map(_closes_stack, changes))
+        for (peer, access), tasks in self._streams.items() if affects_users or closes else ():
+            current = self._current_access(peer)
+            if current is None or current.withheld - access.withheld or (affects_users and current != access):
                 _cancel(tasks)
 
     def _current_access(self, peer: Peer) -> Access | None:
@@ -216,3 +218,8 @@ def _access_changed_error() -> PermissionDenied:
 def _affects_users(changed: Changed) -> bool:
     before, after = changed.before, changed.after
     return isinstance(before, Cluster) and isinstance(after, Cluster) and before.users != after.users
+
+
+def _closes_stack(changed: Changed) -> bool:
+    before, after = changed.of(StackOrder)
+    return after is not None and after.copy.is_closed and (before is None or before.copy != after.copy)

@@ -56,6 +56,7 @@ from pyswarm.api.node_commands import (
     PutBackFiles,
     RemoveImages,
     ResolveImage,
+    SeedVolume,
     Transfer,
     TransferProgress,
     VerifyBackup,
@@ -162,6 +163,8 @@ class AgentStreams:
             )
         if first.verb == PutBackFiles.verb:
             await self._check_directory(read(PutBackFiles, first.args).name)
+        if first.verb == SeedVolume.verb:
+            await self._check_directory(read(SeedVolume, first.args).source)
         if first.verb == FetchLog.verb:
             first = await self.controller.read(
                 partial(with_log_source, command=first, unseal=self.factory.unseal)
@@ -201,7 +204,7 @@ class AgentStreams:
             raise Outage(f"the connection to node {conversation.node_name} was lost")
 
     async def _check_directory(self, name: str) -> None:
-        """If the volume stands for a node's directory, raise the node's reason not to write there."""
+        """If the volume stands for a node's directory, tell its node so, and raise the node's refusal."""
         volume, cluster = await self.controller.read(lambda view: (view.by_name(Volume, name), view.settings))
         if refusal := (await attach_directories(self.broker, cluster, [volume] if volume else [])).get(name):
             raise refusal

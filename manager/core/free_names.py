@@ -1,5 +1,8 @@
 """Checks that the name of a new object is free. Does no I/O."""
 
+from collections.abc import Callable
+from functools import partial
+
 from manager.core.state import View
 from pyswarm.errors import AlreadyExists, Conflict
 from pyswarm.identity.mentions import display_name, mention
@@ -12,13 +15,9 @@ class RemovalPending(Conflict):
     """Raised when an object with the requested name is still being removed. The same request succeeds once the object
     is gone."""
 
-    def __init__(self, message: str, removed: Service | Network) -> None:
+    def __init__(self, message: str, is_gone: Callable[[View], bool]) -> None:
         super().__init__(message)
-        self._removed = removed
-
-    def is_gone(self, view: View) -> bool:
-        found = view.get(type(self._removed), self._removed.id)
-        return found is None or not found.pending_delete
+        self.is_gone = is_gone
 
 
 def check_free(view: View, cls: type[Service | Network | Volume | Secret | Config], name: str) -> None:
@@ -35,9 +34,14 @@ def check_free(view: View, cls: type[Service | Network | Volume | Secret | Confi
                 name,
                 left and phrase(": {}", left),
             ),
-            taken,
+            partial(is_gone, taken),
         )
     raise AlreadyExists(f"{kind_name} {name} already exists")
+
+
+def is_gone(removed: Service | Network, view: View) -> bool:
+    found = view.get(type(removed), removed.id)
+    return found is None or not found.pending_delete
 
 
 def _not_stopped(view: View, removed: Service | Network) -> list[str]:

@@ -12,11 +12,13 @@ from dataclasses import dataclass, field
 from typing import Any, Protocol, cast, overload
 
 from pyswarm.identity.stack_kinds import StackKind, classify_stack
-from pyswarm.identity.stack_names import previewed_name, stack_of
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import (
     KINDS,
+    Closure,
     Cluster,
     Config,
+    CopySetting,
     DefinitionFile,
     EncryptionPolicy,
     GitSource,
@@ -30,6 +32,7 @@ from pyswarm.objects import (
     Secret,
     Service,
     StackDefinition,
+    StackOrder,
     StackPreviews,
     StackRevision,
     StackVariables,
@@ -43,6 +46,8 @@ from pyswarm.objects.kinds import KIND_OF
 from pyswarm.objects.volume_operations import Copy, Restore
 from pyswarm.plumbing.clock import IdSource
 from pyswarm.rules.backups.reference import BackupReference
+from pyswarm.rules.backups.rehearsal import is_rehearsal
+from pyswarm.rules.backups.series import same_writer
 from pyswarm.rules.domains.syntax import wildcard_for
 from pyswarm.rules.tasks.states import live, slot_key
 from pyswarm.specs import ClusterSpec, FileReference, TaskSpec, base_name, domain_secrets
@@ -202,6 +207,9 @@ class Tables:
             Volume,
             lambda v: ("scratch",) if v.is_scratch else ("replaced",) if v.gets_new_data else (),
         )
+        self.unscrubbed_volumes = self._index(
+            Volume, lambda v: (stack_of(v),) if v.scrub or (v.replacement and v.replacement.scrub) else ()
+        )
         self.directories = self._index(Volume, lambda v: ("",) if v.node_path else ())
         self.volumes_by_backup_source = self._index(Volume, _list_restore_sources)
         self.services_by_previous_file = self._index(
@@ -219,6 +227,7 @@ class Tables:
             kind: self._index(kind, lambda member: filter(None, [stack_of(member)])) for kind in _MEMBER_KINDS
         }
         self.revisions_by_stack = self._index(StackRevision, lambda revision: (revision.stack,))
+        self.previews_by_stack = self._index(StackPreviews, lambda record: [p.stack for p in record.previews])
         self.revisions_by_file = self._index(StackRevision, lambda revision: revision.files)
 
     def table[ObjectT: Object](self, kind: type[ObjectT]) -> Mapping[str, ObjectT]:
@@ -447,6 +456,10 @@ class View:
         """Return the volumes that are getting new data. A copy that waits for its source has no `replacement` yet."""
         return self._tables.volumes_by_role.get("replaced")
 
+    def unscrubbed_volumes(self, stack: str) -> list[Volume]:
+        """Return the stack's volumes that have data which awaits a scrub, or are switching to such data."""
+        return self._tables.unscrubbed_volumes.get(stack)
+
     def is_restore_source(self, name: str) -> bool:
         """Return whether a backup of the volume `name` is being restored into another."""
         return self._tables.volumes_by_backup_source.has(name)
@@ -532,8 +545,8 @@ class StackView:
     @property
     def preview(self) -> Preview | None:
         """The preview that this stack is, even during its removal."""
-        siblings = self._view.stack(previewed_name(self.name)).previews
-        return next((preview for preview in siblings if preview.stack == self.name), None)
+        records = self._tables.previews_by_stack.get(self.name)
+        return next((p for record in records for p in record.previews if p.stack == self.name), None)
 
     @property
     def kind(self) -> StackKind:
@@ -543,6 +556,21 @@ class StackView:
     def owner(self) -> str:
         """The stack whose roles and notification channels apply: a preview's original, or else this one."""
         return preview.of if (preview := self.preview) else self.name
+
+    @property
+    def copy_setting(self) -> CopySetting:
+        record = self._view.get(StackOrder, self.name)
+        return record.copy if record else CopySetting()
+
+    @property
+    def closure(self) -> Closure | None:
+        """Why the stack is closed, or None if it is open. The name "" stands for the services outside stacks."""
+        setting, cluster = self.copy_setting, self._view.cluster
+        if setting.is_closed:
+            return Closure(original=setting.original)
+        if cluster and is_rehearsal(cluster) and not same_writer(setting.opened_in, cluster.series):
+            return Closure(original=self.name, is_restored=True)
+        return None
 
 
 _UNRECORDED = Cluster(id="")

@@ -17,6 +17,7 @@ from manager.dispatcher.task_dependencies import Dependencies, dependencies_of, 
 from manager.networks.data_path import claims
 from manager.networks.members import ingress_network, name_ownership, serves_ingress
 from manager.tasks.records import preflight_successors
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import (
     Assignments,
     Cluster,
@@ -226,6 +227,7 @@ def same_for_agent(one: Task, other: Task) -> bool:
         and one.trial == other.trial
         and one.raised_grace_period == other.raised_grace_period
         and one.reserved_names == other.reserved_names
+        and one.closure == other.closure
     )
 
 
@@ -260,6 +262,7 @@ class Tracker:
         self._networks: dict[str, None] = {}
         self._services: dict[str, dict[str, None]] = {}
         self._moved_nodes: dict[str, None] = {}
+        self._scrubbed_stacks: dict[str, None] = {}
         self._renamed_services: dict[str, None] = {}
         self._needed: dict[str, None] = {}
         self._all_nodes = False
@@ -331,6 +334,9 @@ class Tracker:
             self._needed[obj.id] = None
         elif isinstance(obj, (Volume, Cluster)):
             self._all_nodes = self._all_nodes or isinstance(obj, Volume) or not _same_selector(change)
+            # A stack's published ports open when its data has been scrubbed.
+            if isinstance(obj, Volume) and len({bool(v and v.scrub) for v in change.of(Volume)}) > 1:
+                self._scrubbed_stacks[stack_of(obj)] = None
 
     def _task_changed(self, change: Changed) -> None:
         tasks = [task for task in change.of(Task) if task is not None]
@@ -379,6 +385,9 @@ class Tracker:
         """Return the changes to each connected node's assignments since the last call, by node id."""
         tables = self._tables_of(view)
         self._note_moved_nodes(view, tables)
+        while self._scrubbed_stacks:
+            members = view.stack(self._scrubbed_stacks.popitem()[0]).members(Service)
+            self._renamed_services.update((service.id, None) for service in members)
         while self._renamed_services:
             for task in view.tasks_of_service(self._renamed_services.popitem()[0]):
                 self._note_member(task)

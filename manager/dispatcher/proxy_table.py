@@ -81,6 +81,8 @@ class ProxyTracker:
             )
         elif isinstance(change.obj, (Cluster, Node)):
             self._stale.add(UI_SERVICE_ID)
+            if isinstance(change.obj, Cluster):  # its users' roles decide whom a closed stack admits
+                self._stale.update(self._private)
         elif isinstance(change.obj, Certificate):
             self._stale_tls = True
             self._stale.add(UI_SERVICE_ID)

@@ -23,6 +23,7 @@ from pyswarm.api.node_commands import (
 )
 from pyswarm.docker.labels import IMAGE_ID_LABEL
 from pyswarm.errors import Invalid, NotFound, PyswarmError, Unavailable
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.images.access import is_withdrawn
 from pyswarm.images.references import registry_of
 from pyswarm.objects import Node, Reason, Service, TaskState
@@ -213,6 +214,9 @@ class Images:
         if warning := answer.get("warning"):
             raise Unavailable(warning)
         pin = answer["pinned"]
+        # A build takes its name at once, even if it is then only planned or rehearsed.
+        if answer.get("from_deploy") and not await self._controller.read(partial(find_stacks_running, pin)):
+            return list(specs)
         outdated = (spec for spec in specs if spec.task.container.image != pin)
         moved = {spec.name: _with_image_facts(_with_pin(spec, pin), None, answer) for spec in outdated}
         await self._controller.read(lambda view: _refuse_unsupported_platforms(moved.values(), view.nodes()))
@@ -469,6 +473,12 @@ def _unanswered(spec: ServiceSpec, answer: Resolved | PyswarmError) -> str | Non
         problem = f"image {spec.task.container.image} may be out of date, because {answer}"
         return None if is_withdrawn(answer, spec.task.registry_auth) else problem
     return None if answer.get("is_gone") else answer.get("warning")
+
+
+def find_stacks_running(image: str, view: View) -> set[str]:
+    """Return the stacks that have deployed this pinned image. A rehearsal only tries it."""
+    stacks = {stack_of(service) for service in view.services() if service.spec.task.container.image == image}
+    return {stack for stack in stacks if not ((copy := view.stack(stack).preview) and copy.is_rehearsal)}
 
 
 def _must_pin(spec: ServiceSpec, resolve: str, pinned_before: str) -> bool:

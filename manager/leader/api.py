@@ -20,6 +20,7 @@ from manager.nodes.disk_survey import DiskSurvey
 from manager.nodes.handlers import DrainService, RebootService
 from manager.notifications.handlers import ChannelService
 from manager.raft.role_manager import RoleManager
+from manager.releases.copies.handlers import CopyService
 from manager.releases.git.handlers import GitService
 from manager.releases.handlers.deploys import DeployService
 from manager.releases.handlers.pinning import ImagePinning
@@ -28,6 +29,7 @@ from manager.releases.handlers.release_logs import ReleaseLogService
 from manager.releases.handlers.revisions import RevisionService
 from manager.releases.restores.handlers import RestoreService
 from manager.releases.restores.refresh_handlers import RefreshService
+from manager.stacks.closing_requests import ClosingService
 from manager.stacks.maintenance_requests import MaintenanceService
 from manager.stacks.stack_keys import StackKeyService
 from manager.stacks.variables import VariableService
@@ -97,6 +99,7 @@ def control_handlers(parts: LeaderParts) -> Handlers:
         parts.info.node_id,
     )
     refreshes = RefreshService(controller, clock, permissions, factory, dispatcher.broker, catalog)
+    copies = CopyService(controller, clock, permissions, factory, pinning, catalog, dispatcher.broker)
     previews = PreviewService(controller, permissions)
     channels = ChannelService(controller, factory)
     usage = UsageService(controller, permissions, dispatcher.stats, dispatcher.usage_history)
@@ -142,6 +145,7 @@ def control_handlers(parts: LeaderParts) -> Handlers:
         bind(methods.GIT_WEBHOOK, git.webhook),
         bind(methods.VARIABLES, variables.variables),
         bind(methods.GENERATE_VARIABLES, variables.generate),
+        bind(methods.PASS_VARIABLES, variables.pass_on),
         bind(methods.CHANGE_VARIABLES, variables.change),
         bind(methods.CHECK_VARIABLES, variables.check_change),
         bind(methods.CHECK_RISKS, risks.check),
@@ -149,6 +153,7 @@ def control_handlers(parts: LeaderParts) -> Handlers:
         bind(methods.STACK_KEY, StackKeyService(controller, factory, clock).stack_key),
         bind(methods.PREVIEWS, previews.previews),
         bind(methods.OPEN_PREVIEW, previews.open),
+        bind(methods.COPY_STACK, copies.copy),
         bind(methods.ALLOW_IN_PREVIEWS, previews.allow),
         bind(methods.SET_UP_BACKUPS, backups.set_up),
         bind(methods.BACK_UP_IMAGES, backups.back_up_images),
@@ -172,6 +177,7 @@ def control_handlers(parts: LeaderParts) -> Handlers:
         bind(
             methods.MAINTENANCE, MaintenanceService(controller, permissions, dispatcher.proxies).maintenance
         ),
+        bind(methods.SWITCH_STACK, ClosingService(controller, permissions).switch),
         bind(methods.CONFIRM_ROUTES, drains.confirm_routes),
         bind(methods.NODE_IMAGES, drains.node_images),
         bind(methods.DNS, dns.status),

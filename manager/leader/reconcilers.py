@@ -31,6 +31,7 @@ from manager.nodes.eviction import ConstraintEnforcer
 from manager.nodes.rebalance import Rebalancer
 from manager.nodes.reboots import RebootSequencer
 from manager.releases.due_commands import DueCommands
+from manager.scheduler.closed_tasks import ClosureMarker
 from manager.scheduler.path_affinity import PathRecorder
 from manager.secrets.collector import VersionCollector
 from manager.services.autoscale import Autoscaler, Meter, TaskUse
@@ -72,6 +73,7 @@ def reconcilers(
         LeaderSteps(),
         ReplacedPoints(),
         DueCommands(),
+        ClosureMarker(),
         GroupSettings(),
         VolumeFailover(),
         ConstraintEnforcer(),

@@ -69,7 +69,16 @@ class LogQuery:
         deleted = {failure.task.id for failure in self._stored}
         on_record = tuple(id for id in self._request.tasks if id not in deleted)
         check(view, replace(self._request, tasks=on_record), self._access(view).sees)
-        return select(view, self._request, self._access(view).sees)
+        access = self._access(view)
+        named = (
+            *(view.get(Service, id) for id in self._request.services),
+            *(view.get(Task, id) for id in on_record),
+        )
+        for stack in (*self._request.stacks, *map(stack_of, filter(None, named))):
+            access.authorize_data(stack)
+        for failure in self._stored:
+            access.authorize_data(stack_of(failure.task))
+        return select(view, self._request, access.sees_output)
 
     async def _answer(self, request: LogsRequest, selection: Selection) -> Log:
         tails = self._new_tails()
@@ -217,7 +226,7 @@ class LogQuery:
                 is_last = self._time_left() == 0
 
     def _new_parts(self, view: View) -> list[NodePart]:
-        tasks = selected_tasks(view, self._request, self._access(view).sees)
+        tasks = selected_tasks(view, self._request, self._access(view).sees_output)
         unread = [task for task in tasks if task.id not in self._read]
         self._note_stacks(unread)
         new = group_by(unread, lambda task: task.node_id)

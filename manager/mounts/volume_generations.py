@@ -90,7 +90,8 @@ def arriving_generation(volume: Volume, move: VolumeMove) -> Generation:
         case Copy(source):
             return _next_generation(volume, "copy", source, move.since)
         case Load():
-            return _next_generation(volume, "copy", move.scratch, move.since)
+            generation = _next_generation(volume, "copy", move.scratch, move.since)
+            return replace(generation, is_in_copy=bool(move.replacement and move.replacement.is_in_copy))
 
 
 def arrived(volume: Volume, move: VolumeMove, now: float) -> Volume:
@@ -101,8 +102,13 @@ def arrived(volume: Volume, move: VolumeMove, now: float) -> Volume:
         backups = replace(volume.backups, series=series_of(volume), provisional_until=0.0)
         if isinstance(move.operation, Restore):
             backups = after_restore(volume, move.operation, generation.id)
+        scrub = move.replacement and move.replacement.scrub
+        if move.replacement and move.replacement.service_id:
+            scrub = volume.scrub  # an upgrade or a load makes its data from the present one
         return replace(
-            with_generation(_before_replacement(volume, now), generation, move.to), backups=backups
+            with_generation(_before_replacement(volume, now), generation, move.to),
+            backups=backups,
+            scrub=scrub,
         )
     # The epoch rises only now, so the data that an aborted move leaves on its target never looks newer.
     moved = with_generation(volume, replace(generation, epoch=generation.epoch + 1), move.to)

@@ -34,6 +34,7 @@ from pyswarm.objects import (
 )
 from pyswarm.rules.containers.templating import task_context
 from pyswarm.rules.tasks import readiness, startup
+from pyswarm.rules.tasks.closure import closed_group
 from pyswarm.rules.tasks.constraints import node_matches
 from pyswarm.rules.tasks.states import holds_resources, running, wanted
 
@@ -91,6 +92,7 @@ def member_of(view: View, task: Task, network_id: str) -> Member | None:
         stack="" if task.service_id else project_of(task),
         fallback=_is_fallback(task) and not down and not ingress,
         awaits_ports=readiness.awaits_ports(task) and not down and not ingress,
+        closed_group=closed_group(task),
     )
 
 
@@ -223,7 +225,7 @@ def ingress_network(view: View) -> Network | None:
 def ingress_target(view: View, task: Task, network_id: str) -> IngressTarget | None:
     """Return the task as a target of its service's ingress ports, or None if it may not get connections."""
     member = member_of(view, task, network_id)
-    if member is None or not member.healthy:
+    if member is None or not member.healthy or view.unscrubbed_volumes(stack_of(task)):
         return None
     return IngressTarget(
         address=member.address,

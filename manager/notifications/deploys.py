@@ -42,6 +42,8 @@ def unreported(view: View, since: float) -> Iterator[tuple[StackRevision, StackR
         if not each.reported and each.finished_at >= since and each.trigger != "existing"
     )
     for revision in sorted(due, key=lambda each: each.finished_at):
+        if (preview := view.stack(revision.stack).preview) and preview.is_copy:
+            continue  # its revisions are only steps of `stack copy` or of a rehearsal, which report the outcome
         history = view.revisions(revision.stack)
         rollback = next((each for each in history if each.number == revision.rolled_back_by), None)
         if rollback is None or not in_progress(rollback):
@@ -123,13 +125,16 @@ def _succeeded(view: View, revision: StackRevision) -> Notice:
 
 
 def _failed(view: View, revision: StackRevision, rollback: StackRevision | None) -> Notice:
+    stack = view.stack(revision.stack)
+    # The people behind a closed stack's own channels may have no role for its original.
+    output = "" if stack.copy_setting.is_closed and stack.owner == stack.name else revision.output
     lines = (
         _summary(revision),
         f"Cause: {failure_text(revision)}",
         _rollback_note(view, revision, rollback),
         *_list_private_domains(view, revision),
         advice_for(revision),
-        log_excerpt(revision.output, f"Last log lines of {output_origin(revision)}:"),
+        log_excerpt(output, f"Last log lines of {output_origin(revision)}:"),
         *_label_warnings(revision.new_warnings),
         *describe_image_changes(revision),
     )

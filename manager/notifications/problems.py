@@ -101,6 +101,12 @@ def _excuse_maintenance(view: View, outages: Sequence[Alarm]) -> Iterator[Alarm]
     for alarm in outages:
         if alarm.notice and alarm.notice.stack in rebooting:
             yield replace(alarm, notice=None)
+        elif (
+            alarm.notice
+            and alarm.notice.topic == "service"
+            and view.stack(alarm.notice.stack).copy_setting.is_closed
+        ):
+            yield replace(alarm, notice=None)  # any of its failures may come from a refused connection
         elif alarm.notice and alarm.notice.stack in moving:  # unlike a reboot, a move has no time limit
             yield replace(alarm, extra_grace=MINOR_GRACE)
         else:

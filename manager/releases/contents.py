@@ -166,7 +166,7 @@ def stored_sources(request: DeployRequest, actions: Sequence[DeployAction]) -> S
         if file.kind == "file":
             return replace(file, source="")
         id = ids.get((file.kind, file.source), "")
-        return SourceFile(name=file.name, kind=file.kind if id else "unused", source=id)
+        return replace(file, kind=file.kind if id else "unused", source=id, data=b"")
 
     variables = {key: ids.get(("secret", name), "") for key, name in sources.secret_variables.items()}
     return replace(sources, files=tuple(map(stored, sources.files)), secret_variables=variables)

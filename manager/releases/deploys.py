@@ -25,6 +25,7 @@ from manager.releases import (
     order,
     pre_deploy,
     scope,
+    scrubs,
     stack_settings,
 )
 from manager.releases.scope import Baseline
@@ -112,6 +113,7 @@ def deploy(
     else:
         revision = updated(revision, RevisionProgress.of(revision).applied(tx.now))
         revision = history.record(tx, factory, revision, before, staged.content)
+    scrubs.retry(tx, stack)
     if release.trigger != "image":  # an image update finds only the notes of its own services
         lasting_notes.remember(tx, stack, staged.response.notes, release.notes)
     response = replace(staged.response, stack_revision=history.summary(revision))

@@ -119,6 +119,7 @@ def with_content(cipher: Cipher, revision: StackRevision, content: RevisionConte
         files=contents.file_ids(content),
         bundles=tuple(sorted(mounted_bundles(spec.task for spec in content.services))),
         has_sources=content.sources is not None,
+        has_trimmed_sources=content.sources is not None and content.sources.is_trimmed,
     )
 
 

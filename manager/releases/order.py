@@ -5,6 +5,7 @@ dies blocks nobody."""
 
 from dataclasses import replace
 
+from manager.core import closing
 from manager.core.planner import Transaction
 from manager.core.state import View
 from manager.data.restore_points.recording import leave_restore_points
@@ -83,6 +84,8 @@ def note_change(tx: Transaction, revision: StackRevision) -> None:
             purged_images=(),
         )
     )
+    if revision.number:
+        closing.settle_left_setting(tx, revision.stack)
 
 
 def note_scaling(tx: Transaction, stack: str, service: str) -> None:
@@ -109,6 +112,7 @@ def note_pinned_services(tx: Transaction, request: DeployRequest) -> None:
 def note_removal(tx: Transaction, stack: str) -> None:
     note_change(tx, StackRevision(id="", stack=stack, author=tx.by))
     leave_restore_points(tx, stack)
+    closing.leave_setting(tx, stack)
     notes.remember(tx, stack, cluster_notes=(), project_notes=())
     tx.put(replace(of_stack(tx.view, stack), removed_services=()))
     _forget_old_removals(tx)

@@ -4,9 +4,11 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
 from manager.core.state import View
+from manager.releases import scrubs
 from manager.releases.domains import DomainCheck, list_serving_tasks
 from manager.releases.scope import Health
 from manager.releases.views import RevisionProgress, RevisionScope, views
+from manager.tasks.unscrubbed import find_hold
 from pyswarm.diagnosis.health import update_wait
 from pyswarm.objects import Reason, Service, StackRevision, Task
 from pyswarm.rules.services.convergence.deadline import ProgressDeadline
@@ -42,6 +44,9 @@ def decide(view: View, revision: StackRevision, now: float, deadline: ProgressDe
         return None if revision.checkpoint is None else Outcome(find_failure(revision))
     if revision.state == "pre_deploy":
         return _command_outcome(view, revision, now, deadline)
+    failure, task_id = scrubs.find_failure(view, revision.stack)
+    if failure:
+        return Outcome(failure, task_id)
     services = _awaited(view, revision)
     outcome = _rollout_outcome(view, revision, services, now, deadline)
     check = _find_domain_check(view, revision, now, deadline) if outcome == Outcome() else None
@@ -110,7 +115,7 @@ def health(view: View, services: Sequence[Service], now: float) -> Health:
         if volume.replacement
         for id in volume.replacement.held_services
     }
-    paused = {service.spec.name for service in services if service.id in stopped}
+    paused = {service.spec.name for service in services if service.id in stopped or find_hold(view, service)}
     return Health(healthy, proven, failing, held, routes - failing_routes, failing_routes, paused)
 
 

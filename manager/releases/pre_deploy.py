@@ -8,12 +8,13 @@ from manager.core.planner import Transaction
 from manager.core.state import Changed, View
 from manager.mounts import one_offs
 from manager.releases.views import RevisionProgress, updated
-from manager.services.desired import new_service
+from manager.services.desired import new_service, update_service
 from manager.stacks import leftovers
+from manager.tasks import depends
 from pyswarm.api import DeployAction, DeployResponse
 from pyswarm.identity.one_off import ONE_OFF_LABEL, one_off
 from pyswarm.identity.workloads import recorded_stack
-from pyswarm.objects import Service, StackRevision
+from pyswarm.objects import JobStatus, Service, StackRevision
 from pyswarm.specs import Dependency, ServiceSpec
 
 
@@ -86,18 +87,27 @@ def start(tx: Transaction, revision: StackRevision, specs: Sequence[ServiceSpec]
     recorded.
 
     The command belongs to a service whose dependencies may not exist yet. On a first deploy, for example, a migration
-    has no database. Missing dependencies are therefore created too, unless they must wait for another `pre_deploy`
-    command."""
+    has no database. Missing dependencies are therefore created too, and stopped ones are started in their present
+    version, unless they must wait for another `pre_deploy` command."""
     by_name = {spec.name: spec for spec in specs}
     progress = RevisionProgress.of(revision)
     service = by_name[progress.commands[0]]
     dependencies = _dependencies(by_name, service.name)
-    missing = {name for name in dependencies if name in by_name and tx.view.service_named(name) is None}
+    existing = {name: tx.view.service_named(name) for name in dependencies if name in by_name}
+    missing = {
+        name
+        for name, old in existing.items()
+        if old is None or (old.spec.stopped and not by_name[name].stopped)
+    }
     held = missing.intersection(progress.commands)
     early = sorted(name for name in missing - held if not held & _dependencies(by_name, name).keys())
-    started = tuple(new_service(tx, by_name[name]).id for name in early)
+    for stopped in filter(None, map(existing.get, early)):
+        update_service(tx, stopped, replace(stopped.spec, stopped=False))
+    started = tuple(new_service(tx, by_name[name]).id for name in early if existing[name] is None)
     leftovers.start_after_removed(tx, started)
-    job = describe_job(tx.view, service, specs, f"pre-deploy-{revision.number}-{len(progress.commands)}")
+    suffix = f"pre-deploy-{revision.number}-{len(progress.commands)}"
+    job = describe_job(tx.view, service, specs, suffix, service.pre_deploy)
+    job = replace(job, depends_on=tuple(dep for dep in job.depends_on if not _is_failed_step(tx.view, dep)))
     absent = [name for name in by_name if name != service.name and tx.view.service_named(name) is None]
     # The command of a cancelled or failed deploy may still be stopping, and must not work beside this one.
     removed = (old for old in tx.view.services() if old.pending_delete)
@@ -108,15 +118,33 @@ def start(tx: Transaction, revision: StackRevision, specs: Sequence[ServiceSpec]
     return updated(revision, progress.command_started(created.id, started, absent))
 
 
-def describe_job(view: View, service: ServiceSpec, specs: Sequence[ServiceSpec], suffix: str) -> ServiceSpec:
-    """Return the job for the service's command. It waits for those of the service's dependencies that exist."""
+def _is_failed_step(view: View, dependency: Dependency) -> bool:
+    """Such a step gets its mended version only after the commands, so they must not wait for it."""
+    step = view.service_named(dependency.service)
+    if step is None or dependency.condition != "service_completed_successfully":
+        return False
+    return depends.failed(view, step, dependency)
+
+
+def describe_job(
+    view: View, service: ServiceSpec, specs: Sequence[ServiceSpec], suffix: str, command: Sequence[str]
+) -> ServiceSpec:
+    """Return the job for a command of the service. It waits for those of its dependencies that exist."""
     dependencies = _dependencies({spec.name: spec for spec in specs}, service.name).values()
     awaited = tuple(replace(each, restart=False) for each in dependencies if view.service_named(each.service))
-    job = replace(one_off(service, suffix, service.pre_deploy), depends_on=awaited)
+    job = replace(one_off(service, suffix, command), depends_on=awaited)
     # The command gets the volumes that the new version will get, also those that have outlasted `stack rm`.
     current = view.service_named(service.name) or Service(id="")
     return one_offs.with_hand_over(
         service, one_offs.with_volumes_of(view, replace(current, spec=service), job)
+    )
+
+
+def new_job(view: View, service: Service, spec: ServiceSpec, now: float) -> Service:
+    """Return the record of a job that the leader runs for the service by itself."""
+    job = Service(id=view.new_id(), spec=spec, job_status=JobStatus(iteration=0, last_execution=now))
+    return replace(
+        job, preview_of=service.preview_of, maintenance=service.maintenance, closure=service.closure
     )
 
 

@@ -36,7 +36,7 @@ def revisions(view: View, stack: str, access: Access) -> tuple[StackRevision, ..
         if access.may("viewer", name) and (history := view.revisions(name)):
             listed += history[:-1] if stack else ()
             listed.append(replace(history[-1], update_obstacles=tuple(_list_update_obstacles(view, name))))
-    return tuple(map(_for_clients, listed))
+    return tuple(_for_clients(revision, access) for revision in listed)
 
 
 def _list_update_obstacles(view: View, stack: str) -> Iterator[str]:
@@ -90,7 +90,7 @@ def revision(
     if access.may("operator", stack) and not (request.secrets or request.reveal):
         earlier = {name: deployed.variables.get(name, "") for name in deployed.generated_variables}
         content = hide_values(content, earlier, generated)
-    return GetRevisionResponse(revision=found and _for_clients(found), content=content)
+    return GetRevisionResponse(revision=found and _for_clients(found, access), content=content)
 
 
 def _with_payloads(view: View, factory: ObjectFactory, sources: StackSources, secrets: bool) -> StackSources:
@@ -117,6 +117,7 @@ def _with_payloads(view: View, factory: ObjectFactory, sources: StackSources, se
     )
 
 
-def _for_clients(revision: StackRevision) -> StackRevision:
+def _for_clients(revision: StackRevision, access: Access) -> StackRevision:
     """Drop what only the managers read. A host name may hold a value, which no mask finds in lower case."""
-    return replace(revision, content=b"", log=b"", declared_names=())
+    output = "" if revision.stack in access.withheld else revision.output
+    return replace(revision, content=b"", log=b"", declared_names=(), output=output)

@@ -10,7 +10,7 @@ from manager.data.restore_points.definitions import copy_file
 from manager.data.restore_points.recording import describe_volume, record_restore_point
 from manager.releases import contents, history
 from manager.releases.git.sources import idle
-from pyswarm.identity.stack_names import shared_name
+from pyswarm.identity.stack_names import list_holders
 from pyswarm.objects import (
     Config,
     DefinitionFile,
@@ -73,7 +73,7 @@ def _copy_records(view: View, point: RestorePoint) -> Iterator[DefinitionFile]:
     def copy(name: str) -> DefinitionFile:
         return DefinitionFile(id=f"{point.id}-{name}", stack=stack.name)
 
-    for part, name in ("variables", stack.name), ("previews", shared_name(stack.name)):
+    for part, name in list_holders(stack.name).items():
         if variables := view.stack(name).variables:
             yield replace(copy(part), variables=variables)
     if stack.repository:

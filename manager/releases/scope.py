@@ -34,7 +34,7 @@ class Health:
     failing_routes: Set[str] = frozenset()
     """The addresses of the services' routes, by the last evidence about them."""
     paused: Set[str] = frozenset()
-    """The services that are stopped while their data is replaced, which says nothing about their health."""
+    """The services that are stopped while their data is replaced or scrubbed, which says nothing about their health."""
 
 
 @dataclass(frozen=True, slots=True)

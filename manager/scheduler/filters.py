@@ -12,14 +12,17 @@ from itertools import islice
 
 from manager.core.state import Changed, View
 from manager.mounts.volume_affinity import Homes, exclusive_volume
+from manager.scheduler.closed_tasks import can_close
 from manager.scheduler.path_affinity import required_nodes
 from manager.scheduler.usage import HostPort, Load, Usage, host_ports, volumes_of
 from pyswarm.errors import Invalid
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.identity.workloads import FOLLOWS_AVAILABILITY
 from pyswarm.objects import Network, Node, NodeState, Reason, Service, Task, TaskState
 from pyswarm.rules.containers import docker_socket
 from pyswarm.rules.containers.devices import is_name, kind_of, serves
 from pyswarm.rules.networks.data_path import needs_tunnel
+from pyswarm.rules.tasks.closure import open_command
 from pyswarm.rules.tasks.constraints import (
     Constraint,
     has_platform,
@@ -78,6 +81,8 @@ class Static:
     """The cluster's encryption mode, if the task is on an overlay network in a cluster with several nodes."""
     avoids_reboots: bool = False
     """Whether the task stays off a node that is about to reboot. One that is tied to its node runs until the end."""
+    closed_stack: str | None = None
+    """The task's stack, if that is closed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -154,6 +159,7 @@ def _static(task: Task, view: View, *, has_data: bool) -> Static:
         FOLLOWS_AVAILABILITY.holds(task),
         view.encryption.send if shared else None,
         avoids_reboots=bool(task.slot) and FOLLOWS_AVAILABILITY.holds(task) and not has_data,
+        closed_stack=stack_of(task) if task.closure else None,
     )
 
 
@@ -298,6 +304,13 @@ def socket(static: Static, node: Node) -> Reason | None:
     return None
 
 
+def closing(static: Static, node: Node) -> Reason | None:
+    """Keep a closed stack off the nodes of 0.10.0, which would run it open."""
+    if static.closed_stack is not None and not can_close(node):
+        return _refusal(Code.NODE_CANNOT_CLOSE, opening=open_command(static.closed_stack))
+    return None
+
+
 def _has_device(node: Node, wanted: DeviceRequirement) -> bool:
     available = node.description.devices
     if wanted.driver == "cdi":
@@ -317,6 +330,7 @@ STATIC: tuple[Callable[[Static, Node], Reason | None], ...] = (
     wireguard,
     devices,
     socket,
+    closing,
 )
 
 

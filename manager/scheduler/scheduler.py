@@ -16,6 +16,7 @@ from dataclasses import replace
 from manager.core.state import Changed, Key, Plan, View
 from manager.mounts import one_offs
 from manager.mounts.volume_affinity import Homes, waiting_for_volume
+from manager.scheduler.closed_tasks import find_escape
 from manager.scheduler.filters import (
     Request,
     Static,
@@ -78,7 +79,9 @@ class Scheduler:
         before, after = change.of(Task)
         self.usage.note(change.obj.id)
         keys: list[Key] = []
-        if after is not None and is_waiting(after) and not _was_already_waiting(before, after):
+        if (after is not None and is_waiting(after) and not _was_already_waiting(before, after)) or (
+            before and after and before.closure != after.closure and is_waiting(after)
+        ):
             keys.append(("service", after.service_id))
         if before is not None and _occupancy(before) > _occupancy(after):
             keys.append(("node", before.node_id))
@@ -122,6 +125,7 @@ class Scheduler:
                 self._wait(task, _UNRESTORED, ("service", id), plan, now)
         for id, tasks in waiting.items():
             waiting[id] = [task for task in tasks if not self._wait_for_disks(task, plan, now)]
+            waiting[id] = [task for task in waiting[id] if not self._wait_for_opening(view, task, plan, now)]
         for tasks in waiting.values():
             for task in tasks:
                 if task.node_id:
@@ -361,6 +365,11 @@ class Scheduler:
             plan.put(volume)
         self.usage.assume(assigned)
         return bool(settled)
+
+    def _wait_for_opening(self, view: View, task: Task, plan: Plan, now: float) -> bool:
+        if escape := find_escape(view, task):
+            self._wait(task, escape, ("service", task.service_id), plan, now)
+        return escape is not None
 
     def _wait(self, task: Task, why: Reason, key: Key, plan: Plan, now: float) -> None:
         if same(task_error(task.status), why):

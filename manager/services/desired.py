@@ -6,10 +6,11 @@ changes."""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
+from functools import partial
 from itertools import chain
 
 from manager.core.built_in import DEFAULT_NETWORK
-from manager.core.free_names import RemovalPending, check_free
+from manager.core.free_names import RemovalPending, check_free, is_gone
 from manager.core.planner import Transaction
 from manager.core.state import View
 from manager.domains import handover
@@ -176,7 +177,7 @@ def changed_service(
 ) -> Service:
     validate.service(spec, service.spec)
     if service.pending_delete:
-        raise RemovalPending(f"service {service.spec.name} is being removed", service)
+        raise RemovalPending(f"service {service.spec.name} is being removed", partial(is_gone, service))
     if spec.name != service.spec.name:
         if not CAN_BE_RENAMED.holds(service.spec):
             raise Invalid(

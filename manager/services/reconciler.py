@@ -17,6 +17,7 @@ from manager.tasks.depends import dependent_ids
 from manager.tasks.records import node_lost
 from manager.tasks.slots import ServiceContext, Slot, group, settle
 from pyswarm.identity.one_off import ONE_OFF_LABEL
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Cluster, Node, Service, Task, TaskState, Volume
 from pyswarm.rules.tasks import startup
 from pyswarm.rules.tasks.states import (
@@ -51,6 +52,8 @@ class ServiceOrchestrator:
         if isinstance(obj, Volume):
             before, after = change.of(Volume)
             paused = [("service", id) for id in sorted(_paused_by(before) ^ _paused_by(after))]
+            if _scrubs_of(before) != _scrubs_of(after):
+                paused += [("service", service.id) for service in view.stack(stack_of(obj)).members(Service)]
             same_home = before is not None and after is not None and before.node_id == after.node_id
             if same_home:
                 return paused
@@ -140,6 +143,10 @@ def _keys_of_service(change: Changed, view: View, service: Service) -> list[Key]
 
 def _paused_by(volume: Volume | None) -> set[str]:
     return set(volume.replacement.held_services if volume and volume.replacement else ())
+
+
+def _scrubs_of(volume: Volume | None) -> object:
+    return (volume.scrub, volume.replacement and volume.replacement.scrub) if volume else (None, None)
 
 
 def _slots_left_by_failover(view: View, volume: Volume) -> list[Key]:

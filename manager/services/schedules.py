@@ -6,9 +6,9 @@ from dataclasses import replace
 from manager.core.planner import Transaction
 from manager.core.state import View
 from pyswarm.errors import Conflict, Invalid
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.identity.workloads import recorded_stack
 from pyswarm.objects import Service
-from pyswarm.rules.backups import rehearsal
 from pyswarm.rules.services.jobs import cannot_run
 from pyswarm.rules.services.schedule_summary import resume_command
 from pyswarm.rules.tasks.up_to_date import Known
@@ -23,7 +23,9 @@ def set_paused(tx: Transaction, service: Service, paused: bool) -> Service:
             f"service {service.spec.name} has no schedule: only scheduled jobs can be paused and resumed"
         )
     if job.rehearsed_since and not (paused or job.paused_at):
-        raise Conflict(rehearsal.WARNING)
+        raise Conflict(
+            f"job {service.spec.name} is paused while its stack is closed: run `{resume_command(service)}`"
+        )
     if paused != bool(job.paused_at):
         job = replace(job, paused_at=tx.now if paused else 0.0, scheduled_since=tx.now, missed=None)
         service = replace(service, job_status=job)
@@ -48,7 +50,7 @@ def schedule_warnings(view: View, services: Iterable[Service]) -> Iterator[str]:
     for service in (service for service in services if service.spec.cron is not None):
         name = service.spec.name
         known = Known({node.id: node for node in view.nodes()}, {s.id: s for s in view.services()})
-        if service.schedule_paused:
+        if service.schedule_paused or view.stack(stack_of(service)).closure:
             yield f"job {name} stays paused: resume it with `{resume_command(service)}`"
         elif cause := cannot_run(service, (), known):
             yield f"job {name}: {cause}. {advice(cause, name=name)}".removesuffix(".")

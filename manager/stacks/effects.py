@@ -7,7 +7,7 @@ from manager.core.sealed import inputs_of, read_inputs
 from manager.core.staged import Staged, list_removed_previews, list_removed_services
 from pyswarm.docker.human import count
 from pyswarm.identity.mentions import mention_stack
-from pyswarm.identity.stack_names import shared_name, stack_of
+from pyswarm.identity.stack_names import list_holders, stack_of
 from pyswarm.objects import (
     Config,
     DefinitionFile,
@@ -32,6 +32,10 @@ def describe_previews(staged: Staged) -> Iterator[Draft]:
             source.id == preview.stack for source in staged.deleted(GitSource)
         ):
             yield Draft("stays", "Its branch, whose next push makes a new preview")
+    for stack in sorted(staged.removed_stacks):
+        for kept in (copy for copy in staged.view.stack(stack).previews if copy.state == "active"):
+            text = f"The copy {kept.stack}. To remove it, run `pyswarm stack rm {kept.stack}`"
+            yield Draft("stays", mention_stack(kept.stack, text))
 
 
 def describe_removed_members(staged: Staged) -> Iterator[Draft]:
@@ -80,10 +84,10 @@ def describe_leftovers(staged: Staged) -> Iterator[Draft]:
 
 
 def _describe_kept_inputs(staged: Staged, stack: str) -> Iterator[Draft]:
-    records = {name: staged.view.stack(name).variables for name in (stack, shared_name(stack))}
-    for name in records:
+    records = {name: staged.view.stack(name).variables for name in list_holders(stack).values()}
+    for part, name in list_holders(stack).items():
         if variables := inputs_of(staged.view, staged.factory, name).variables:
-            title = "The variables" if name == stack else "The previews' variables"
+            title = "The variables" if name == stack else f"The {part}' variables"
             listed = list_quoted(f"`{variable}`" for variable in variables)
             yield Draft("stays", mention_stack(stack, f"{title} {listed}"))
     if any(record and record.age_key for record in records.values()):

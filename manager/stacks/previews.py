@@ -1,26 +1,31 @@
 """Creates previews, keeps their settings, and begins their removal. The callers check the user's role."""
 
 import itertools
+import math
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace
 
+from manager.core.closing import close_as_copy
+from manager.core.free_names import RemovalPending
 from manager.core.planner import Transaction
 from manager.core.state import View
 from manager.stacks import changes
 from pyswarm.api import DeployResponse
 from pyswarm.errors import Conflict, Invalid, NotFound
-from pyswarm.identity.stack_names import preview_stack_name, stack_of
+from pyswarm.identity.stack_names import member_name, preview_stack_name, stack_of
 from pyswarm.objects import (
     IdleBranch,
+    Object,
     Preview,
     PreviewSettings,
     StackOrder,
     StackPreviews,
     unique_name,
 )
-from pyswarm.rules.stacks.preview_settings import settings_problems
+from pyswarm.rules.stacks.preview_settings import MAX_LIFETIME, settings_problems
 from pyswarm.rules.stacks.previews import LABEL_LENGTH, NAME_LENGTH, slug
+from pyswarm.rules.tasks import rehearsals
 
 MAX_NAME = 255
 
@@ -55,7 +60,10 @@ def configure(tx: Transaction, stack: str, settings: PreviewSettings | None) -> 
     record = record_of(tx.view, stack)
     if settings is not None:
         _check(settings)
-        record = replace(record, previews=tuple(replace(each, settings=settings) for each in record.previews))
+        configured = (
+            each if each.is_rehearsal else replace(each, settings=settings) for each in record.previews
+        )
+        record = replace(record, previews=tuple(configured))
     save(tx, replace(record, settings=settings))
 
 
@@ -91,11 +99,7 @@ def open_preview(tx: Transaction, stack: str, name: str, fallback: PreviewSettin
 
 def _new(tx: Transaction, record: StackPreviews, name: str, settings: PreviewSettings) -> Preview:
     stack = record.id
-    if len(record.active) >= settings.limit:
-        raise Conflict(
-            f"stack {stack} has reached its limit of {settings.limit} previews: remove one with `pyswarm preview rm`, "
-            "or raise x-pyswarm.previews.limit"
-        )
+    _check_limit(record, settings)
     short, taken = slug(name, NAME_LENGTH), _taken_names(tx.view, preview_stack_name(stack, ""))
     return Preview(
         stack=next(own for own in _numbered(preview_stack_name(stack, short)) if own not in taken),
@@ -104,6 +108,72 @@ def _new(tx: Transaction, record: StackPreviews, name: str, settings: PreviewSet
         label=_choose_label(tx.view, short, stack),
         created_at=tx.now,
     )
+
+
+def open_copy(
+    tx: Transaction, stack: str, name: str, lifetime: float, seed: bytes, *, is_rehearsal: bool
+) -> Preview:
+    """Record the temporary copy `name` of a stack, and close it."""
+    record = record_of(tx.view, stack)
+    if preview := tx.view.stack(stack).preview:
+        raise Invalid(f"stack {stack} is itself a copy of {preview.of}: copy that stack instead")
+    if not 1 <= lifetime <= MAX_LIFETIME:
+        raise Invalid("a copy's lifetime must be from 1s to 3650d")
+    if (earlier := tx.view.stack(name).preview) and earlier.of == stack:
+        if earlier.state == "active":
+            raise Conflict(f"the name {name} is in use: choose another, or run `pyswarm stack rm {name}`")
+        raise RemovalPending(
+            f"an earlier copy named {name} is still being removed: choose another name",
+            lambda view: view.stack(name).preview is None,
+        )
+    # Variables that were stored for this name beforehand are the caller's own only if her role covers the name.
+    variables = tx.view.stack(name).variables
+    is_prepared = variables and not variables.left and tx.operates(name)
+    is_foreign = any(
+        not tx.operates(name[:end])
+        for end, letter in enumerate(name)
+        if letter == "_" and tx.view.revisions(name[:end])
+    )
+    if is_foreign or _is_taken(tx.view, name, variables if is_prepared else None):
+        raise Conflict(
+            f"the name {name} is in use, or a removed stack has left something under it: choose another"
+        )
+    if is_rehearsal:
+        settings, lifetime = rehearsals.SETTINGS, rehearsals.LEASE
+    else:
+        settings = record.settings or PreviewSettings()
+        _check_limit(record, settings)
+    copy = Preview(
+        stack=name,
+        of=stack,
+        name=name,
+        label=_choose_label(tx.view, slug(name, NAME_LENGTH), stack),
+        settings=settings,
+        created_at=tx.now,
+        deployed_at=tx.now,
+        is_copy=True,
+        lifetime=lifetime,
+        seed=seed,
+        is_rehearsal=is_rehearsal,
+    )
+    put(tx, copy)
+    if order := tx.view.get(StackOrder, name):  # an earlier stack of this name may have been opened
+        tx.delete(order)
+    close_as_copy(tx, name, stack)
+    return copy
+
+
+def _check_limit(record: StackPreviews, settings: PreviewSettings) -> None:
+    if sum(not preview.is_rehearsal for preview in record.active) >= settings.limit:
+        raise Conflict(
+            f"stack {record.id} has reached its limit of {settings.limit} previews: remove one with "
+            "`pyswarm preview rm`, or raise x-pyswarm.previews.limit"
+        )
+
+
+def _is_taken(view: View, name: str, ignored: Object | None) -> bool:
+    prefix = member_name(name, "")
+    return bool({name, prefix} & {taken[: len(prefix)] for taken in _taken_names(view, prefix, ignored)})
 
 
 def _choose_label(view: View, name: str, stack: str) -> str:
@@ -120,9 +190,9 @@ def _numbered(name: str) -> Iterator[str]:
     return itertools.chain([name], (f"{name}-{number}" for number in itertools.count(2)))
 
 
-def _taken_names(view: View, prefix: str) -> set[str]:
+def _taken_names(view: View, prefix: str, ignored: Object | None = None) -> set[str]:
     """Return the stack names of which the cluster has any trace, so that a preview never adopts what is not its own."""
-    objects = [obj for obj in view.objects() if not isinstance(obj, StackOrder)]
+    objects = [obj for obj in view.objects() if not isinstance(obj, StackOrder) and obj is not ignored]
     users = view.cluster.users if view.cluster else ()
     names = (
         *map(unique_name, objects),
@@ -151,8 +221,8 @@ def remove(tx: Transaction, preview: Preview) -> DeployResponse:
 
 
 def remove_all(tx: Transaction, stack: str) -> list[Preview]:
-    """Remove a stack's previews, with their settings and permissions. Returns the previews."""
-    previews = record_of(tx.view, stack).active
+    """Remove a stack's previews, with their settings and permissions, but no kept copy. Returns the previews."""
+    previews = [preview for preview in record_of(tx.view, stack).active if math.isfinite(preview.expires_at)]
     for preview in previews:
         remove(tx, preview)
     record = record_of(tx.view, stack)

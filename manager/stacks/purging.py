@@ -5,7 +5,7 @@ from manager.core.state import View
 from manager.stacks.removal import remove, users_of
 from pyswarm.api import DeployAction
 from pyswarm.errors import NotFound, PermissionDenied
-from pyswarm.identity.stack_names import shared_name
+from pyswarm.identity.stack_names import list_holders
 from pyswarm.objects import Object, StackVariables, Volume
 from pyswarm.rules.backups.choice import find_last_removal
 from pyswarm.rules.volumes.kept_data import is_kept, is_unfinished, list_ordinary
@@ -17,7 +17,7 @@ def has_data(view: View, stack: str) -> bool:
 
 
 def _list_variables(view: View, stack: str) -> list[StackVariables]:
-    return [record for name in (stack, shared_name(stack)) if (record := view.get(StackVariables, name))]
+    return [record for name in list_holders(stack).values() if (record := view.get(StackVariables, name))]
 
 
 def remove_data(tx: Transaction, stack: str) -> list[DeployAction]:

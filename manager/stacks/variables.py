@@ -20,20 +20,23 @@ from manager.core.sealed import inputs_of, read_inputs
 from manager.core.state import View
 from manager.data.risks.operation_risks import ArrivingData
 from manager.data.risks.password_risks import compare_with_release
+from manager.secrets.release_values import read_passable
 from manager.stacks.replaced_variables import list_replaced, list_replaced_after
 from pyswarm.api import (
     ChangeVariablesRequest,
     CheckRestoreRequest,
     DataWarnings,
     DeployRequest,
+    Empty,
     GenerateVariablesRequest,
     GitInputs,
+    PassVariablesRequest,
     RisksResponse,
     VariablesRequest,
     VariableValues,
 )
 from pyswarm.errors import Invalid, NoSuchObject, NotFound, PermissionDenied
-from pyswarm.identity.stack_names import owner_of, shared_name, stack_of
+from pyswarm.identity.stack_names import list_holders, owner_of, stack_of
 from pyswarm.objects import GitSource, PersonRole, StackVariables, Volume
 from pyswarm.plumbing.clock import Clock
 from pyswarm.rules.stacks.generated_values import is_value, make_value, refuse_placeholders
@@ -117,6 +120,30 @@ class VariableService:
         if generated := await self.controller.submit(write):
             self.check_repository(stack)
         return VariableValues(generated=generated)
+
+    async def pass_on(self, request: PassVariablesRequest, peer: Peer) -> Empty:
+        stack, original = request.stack, request.original
+
+        def write(tx: Transaction) -> None:
+            # Whoever stores a value can reveal it afterwards, so this takes the role that reveals it in the original.
+            access = access_of(tx.view, peer, tx.now)
+            _require(access, "operator", "read", original)
+            known = read_passable(tx.view, self.factory, original, with_secrets=access.everything)
+            if unknown := sorted(set(request.names) - known.keys()):
+                hint = "" if access.everything else ". Only an administrator can pass on a secret's value"
+                raise NotFound(
+                    f"no single value of {', '.join(unknown)} is known in stack {original}: give one as NAME=VALUE, "
+                    f"without --from{hint}"
+                )
+            values = {name: known[name] for name in request.names}
+            generated = tuple(
+                name for name in inputs_of(tx.view, self.factory, original).generated if name in values
+            )
+            self.stage(tx, ChangeVariablesRequest(stack=stack, values=values), peer, generated)
+
+        await self.controller.submit(write)
+        self.check_repository(stack)
+        return Empty()
 
     def stage(
         self, tx: Transaction, request: ChangeVariablesRequest, peer: Peer, generated: tuple[str, ...] = ()
@@ -218,7 +245,7 @@ def detach(tx: Transaction, factory: ObjectFactory, stack: str) -> None:
 
 def leave(tx: Transaction, factory: ObjectFactory, stack: str) -> None:
     """Mark the variables of a removed stack and of its previews, so that no later stack gets them unasked."""
-    for name in (stack, shared_name(stack)):
+    for name in list_holders(stack).values():
         if record := tx.view.stack(name).variables:
             tx.put(replace(record, left=tuple(sorted(read_inputs(factory, None, record).variables))))
 

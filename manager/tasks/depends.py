@@ -21,6 +21,7 @@ from manager.core.state import View
 from manager.mounts import shared_volumes
 from manager.tasks.jobs_state import job_complete, tasks_of_iteration
 from manager.tasks.records import node_lost, paused
+from manager.tasks.unscrubbed import find_hold
 from pyswarm.identity.workloads import DEPENDS_ON_HEALTH, is_project_service
 from pyswarm.objects import Reason, Service, Task, TaskState
 from pyswarm.plumbing.grouping import group_by
@@ -86,6 +87,8 @@ def find_pause(view: View, service: Service) -> Reason | None:
         if (replacement := volume.replacement) and service.id in replacement.held_services:
             replaced = view.get(Service, replacement.service_id) or service
             return reason(Code.WAITING_FOR_NEW_DATA, service=replaced.spec.name)
+    if hold := find_hold(view, service):
+        return hold
     return reason(Code.WAITING_FOR_NEW_DATA, service=service.spec.name) if service.held_until else None
 
 
@@ -143,6 +146,8 @@ def _unmet(view: View, dep: Dependency) -> Reason | None:
     if met(view, service, dep) or (service.spec.mode.kind == "replicated" and not service.replicas):
         return None
     if not dep.required and failed(view, service, dep):
+        return None
+    if find_hold(view, service):  # it starts only after the scrub, for which its dependent is needed
         return None
     return reason(Code.DEPENDENCY_UNMET, service=dep.service, condition=_CONDITIONS[dep.condition])
 

@@ -103,6 +103,7 @@ def blank_task(view: View, service: Service, *, slot: int, node_id: str) -> Task
         spec_version=service.spec_version,
         service_name=service.spec.name,
         service_labels=service.spec.labels,
+        closure=service.closure,
         endpoint=replace(service.spec.endpoint, ports=ports_of_slot(ports, slot)),
         desired_state=TaskState.READY,
         slot_volumes=service.spec.volumes_per_slot,

@@ -18,6 +18,7 @@ from manager.tasks import first_start, overlaps, pre_start, resumption
 from manager.tasks.awaited_ports import PortEvidence
 from manager.tasks.depends import dependency_ids, find_pause, unmet
 from manager.tasks.records import new_task, node_lost, paused
+from manager.tasks.unscrubbed import find_hold
 from pyswarm.docker import container_state
 from pyswarm.identity.container_ids import hexadecimal
 from pyswarm.identity.workloads import keeps_replica_containers
@@ -307,10 +308,12 @@ def shut_down_exited(context: ServiceContext, slot: Slot) -> None:
 
 
 def _stop_for_pause(context: ServiceContext, slot: Slot) -> None:
-    """Stop the started tasks of a paused service. Their successors wait, and a job's run may finish.
+    """Stop the started tasks of a paused service. Their successors wait, and a job's run may finish unless it could
+    read unscrubbed data.
 
     A waiting successor is exchanged if the spec changes, since an update would reach it only after its start."""
-    if not is_job(context.service) and find_pause(context.view, context.service):
+    view, service = context.view, context.service
+    if find_hold(view, service) if is_job(service) else find_pause(view, service):
         for task in slot.live:
             if task.desired_state > TaskState.READY or not context.clean(task):
                 context.set_desired_state(

@@ -32,14 +32,17 @@ class PreviewCommands:
         return on(ask.ForgetPreview, self._forget)
 
     async def _forget(self, request: ask.ForgetPreview, exchange: Exchange) -> ask.Nothing:
-        if PREVIEW_SEPARATOR not in request.stack or not f"{request.sandbox}0".isalnum():
+        if not request.stack or not f"{request.sandbox}0".isalnum():
             raise Invalid(f"stack {request.stack} is not a preview")
         # The request can overtake the assignments that take the preview's tasks away.
         if any(stack_of(task) == request.stack for task in self.worker.tasks().values()):
             raise Conflict("its tasks are still being removed")
         await asyncio.to_thread(self._delete_volumes, request)
         await self.worker.bundles.forget(request.stack, self.worker.bundles_in_use())
-        await self._release_images(request.stack)
+        if (
+            PREVIEW_SEPARATOR in request.stack
+        ):  # a temporary copy has no images, and others' may begin like it
+            await self._release_images(request.stack)
         if request.sandbox:
             sandbox = self.sandboxes / request.sandbox
             async with self.caches.lock(sandbox):

@@ -52,6 +52,7 @@ class VolumeCommands:
             **on(ask.ListKeptVolumes, self._list_kept),
             **on(ask.MeasureVolume, self._measure),
             **on(ask.MakeSpace, self._make_space),
+            **on(ask.MeasureRoomForCopy, self._measure_room),
             **on(ask.SnapshotVolumes, self._snapshot),
             **on(ask.CheckpointVolumes, self._checkpoint),
             **on(ask.SettleVolumes, self._settle_group),
@@ -136,6 +137,13 @@ class VolumeCommands:
     async def _make_space(self, request: ask.MakeSpace, exchange: Exchange) -> ask.Nothing:
         await self._moves.make_space(request.name, request.size)
         return {}
+
+    async def _measure_room(self, request: ask.MeasureRoomForCopy, exchange: Exchange) -> int:
+        kept = self._storage.uses.kept
+        if request.name:
+            kept.spare_originals()
+        await in_thread(self._moves.root.mkdir, parents=True, exist_ok=True)
+        return await asyncio.to_thread(kept.measure_room_for_copy)
 
     async def _snapshot(self, request: ask.SnapshotVolumes, exchange: Exchange) -> ask.Frozen:
         hooks = {name: _freeze_hooks(freeze) for name, freeze in request.hooks.items()}

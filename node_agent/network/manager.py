@@ -24,6 +24,7 @@ from node_agent.network.network_planner import NetworkPlanner
 from node_agent.network.path_monitor import PathMonitor
 from node_agent.network.plan import addresses, interfaces, published_ports, service_names
 from node_agent.network.plan.balancing import UnreachableNodes
+from node_agent.network.plan.closed import closed_table
 from node_agent.network.plan.data_path import NO_PEER_TABLE, plan_data_path
 from node_agent.network.plan.managers import ManagerPorts
 from node_agent.network.plan.overlay import NetworkPlan
@@ -96,6 +97,8 @@ class NetworkManager:
         """This node's WireGuard public key, which it reports to the managers. "" if WireGuard is not installed."""
         self._attaching: dict[str, asyncio.Future[tuple[dns.Sockets, Sequence[BindMount]]]] = {}
         """Attachments in progress in a thread. They continue even if their caller is cancelled."""
+        self._closed_tables: dict[str, str] = {}
+        """The `closed_table` that each task's namespace has. It is unknown at first for an earlier agent's tasks."""
         self._adopted = False
         self._repair_interval = repair_interval
         self._flushing: asyncio.Task[None] | None = None
@@ -236,6 +239,8 @@ class NetworkManager:
             if not self._adopted:
                 await self._adopt(tasks)
                 self._mtus_outdated = True
+            for task in tasks.values():
+                await self._follow_closure(task)
             await self._change()
             if self._mtus_outdated:
                 await self._set_task_mtus()
@@ -399,6 +404,23 @@ class NetworkManager:
                 await self._filter_lan(task)
         self._adopted = complete
 
+    async def _follow_closure(self, task: Task) -> None:
+        """Close or open an attached task's namespace and resolver. The caller holds `_changing`."""
+        client, table = self._dns.client(task.id), closed_table(task, self._networks.tables)
+        if client is None or self._closed_tables.get(task.id) == table:
+            return
+        forwards = interfaces.reaches_outside(task, self._networks.tables)
+        if (upstream := _upstream(task, forwards=forwards)) != client.upstream:
+            client.upstream = upstream
+            await self._stand_in.update()
+        try:
+            await asyncio.to_thread(self._fabric.tasks.write_closed_table, self._paths.netns(task.id), table)
+        except OSError, PyswarmError:
+            if self._dns.client(task.id) is not None:  # otherwise it was detached meanwhile
+                raise
+        else:
+            self._closed_tables[task.id] = table
+
     async def _filter_lan(self, task: Task) -> None:
         if interfaces.needs_lan_filter(task, self._networks.tables):
             await asyncio.to_thread(self._fabric.tasks.filter_lan, self._paths.netns(task.id))
@@ -506,8 +528,13 @@ class NetworkManager:
         finally:
             if job.done():
                 self._attaching.pop(task.id, None)
+        if self._dns.client(task.id) is None:
+            self._closed_tables[task.id] = ""
         self._serve(task, sockets, forwards=wanted.forwards_dns)
         self._stand_in.mark_outdated()
+        if self._tasks.get(task.id, task).closure:  # `task` may predate an `apply`
+            async with self._changing:
+                await self._follow_closure(self._tasks.get(task.id, task))
         if self._fabric.node != planned_for:
             async with self._changing:
                 await self._set_task_mtus()
@@ -559,7 +586,7 @@ class NetworkManager:
                 links=_links(task),
                 stack=labels.project_of(task),
                 reserved_names=self._tasks.get(task.id, task).reserved_names,  # `task` may predate an `apply`
-                upstream=dns.upstream(task.spec.container.dns_nameservers, forwards=forwards),
+                upstream=_upstream(self._tasks.get(task.id, task), forwards=forwards),
                 netns=self._paths.netns(task.id),
                 udp=sockets.udp,
                 tcp=sockets.tcp,
@@ -600,7 +627,7 @@ class NetworkManager:
         client.networks, record.places, client.links = order, order, _links(task)
         client.search = service_names.by_priority(task)
         client.cache.clear()
-        client.upstream = dns.upstream(task.spec.container.dns_nameservers, forwards=wanted.forwards_dns)
+        client.upstream = _upstream(task, forwards=wanted.forwards_dns)
         if record.ports and networks:
             record.address = published_ports.published_address(
                 task, self._networks.tables, record.local_address
@@ -621,6 +648,7 @@ class NetworkManager:
             await self._stand_in.update()  # its copies of the sockets would keep the namespace alive
         record = self._attached.tasks.get(task_id)
         self._attached.forget(task_id)
+        self._closed_tables.pop(task_id, None)
         await asyncio.to_thread(self._drop, task_id)
         if self._networks.drop_unused(self._attached_networks()) or (record is not None and record.ports):
             async with self._changing:
@@ -664,6 +692,11 @@ class NetworkManager:
         for port in taken:
             if self._ports.claims.taken(port):
                 raise await asyncio.to_thread(port_in_use, port)
+
+
+def _upstream(task: Task, *, forwards: bool) -> tuple[str, ...]:
+    """The host's resolver is asked from outside the task's namespace, so a closed task must not get it."""
+    return dns.upstream(task.spec.container.dns_nameservers, forwards=forwards and task.closure is None)
 
 
 def _links(task: Task) -> Mapping[str, str]:

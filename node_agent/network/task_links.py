@@ -13,6 +13,7 @@ from node_agent.network.fabric_changes import (
 )
 from node_agent.network.host_side import HostSide
 from node_agent.network.plan.addresses import veth_name
+from node_agent.network.plan.closed import CLOSED_TABLE
 from node_agent.network.plan.cloud_metadata import LAN_TABLE, lan_table
 from node_agent.network.plan.interfaces import Interface, TaskPlan
 from node_agent.network.plan.resolv_conf import RESOLVER
@@ -148,6 +149,15 @@ class TaskLinks:
     def filter_lan(self, path: Path) -> None:
         """Close a cloud's metadata service to a running task's macvlan and ipvlan links, including later ones."""
         namespaces.run_in(path, _filter_lan)
+
+    def write_closed_table(self, path: Path, table: str) -> None:
+        """Replace a task's `closed_table` in one transaction; "" opens the task."""
+
+        def write() -> None:
+            with contextlib.closing(nft.Nft()) as rules:
+                rules.run(nft.replace(CLOSED_TABLE, table))
+
+        namespaces.run_in(path, write)
 
     def set_mtus(self, mtus: Mapping[str, int], tasks: Iterable[Path]) -> Sequence[str]:
         """Set the MTU on both ends of each veth pair that connects a running task to the overlay namespace.

@@ -269,7 +269,8 @@ def _refusals(closed: str) -> Iterator[str]:
     """Yield the answers to visitors who are not admitted. `closed` is the condition for a path that is not open."""
     refused = f"!admitted{closed}"
     unavailable = (
-        "Sign-in is not available. Ask an administrator to give the web UI a domain, then reload this page."
+        "Sign-in is not available. Ask an administrator to give the web UI a domain, then reload this page. "
+        "An operator can also get in with <code>pyswarm port-forward</code>."
     )
     yield f"{_page(503, unavailable)} if {refused} !{{ var(proc.ui_host) -m found }}"
     denial = (

@@ -13,7 +13,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 
-from node_agent.volumes.copies import WRITER
+from node_agent.volumes.copies import WRITER, stored_data
 from node_agent.volumes.store import LocalVolume, VolumeStore
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import NotFound
@@ -33,6 +33,8 @@ SHORT_LIVED = 300.0
 data."""
 RESTORE_TIME = 600.0
 """Seconds for which a restore point stays after it was read, until the restore has committed its copy."""
+SPARING_TIME = 60.0
+"""Seconds after a sign of a copy's filling in which the managers delete its data, should it be given up."""
 REPORT_TIME = 3600.0
 GAVE_WAY = Finding(
     check="restore-points",
@@ -89,6 +91,7 @@ class KeptVolumes:
         self._readers = Counter[str]()
         self._read_at: dict[str, float] = {}
         self._gave_way_at = -math.inf
+        self._spared_until = -math.inf
 
     @property
     def findings(self) -> tuple[Finding, ...]:
@@ -184,14 +187,33 @@ class KeptVolumes:
         points = in_order_of_giving_way(self.list())
         last_undos = select_last_undos(points)
         others = [kept for kept in points if kept not in last_undos]
+        of_copies = [kept for kept in (*others, *last_undos) if self._is_of_copy(kept)]
         for candidates, margin in (
             (others, full_disk.wanted_free),
             (last_undos, full_disk.reserved_for_services),
         ):
-            for kept in candidates:
+            originals = [kept for kept in candidates if kept not in of_copies]
+            # A copy can be made again, so even its last undo goes before another stack's restore point.
+            first = of_copies if originals else candidates
+            for kept in (*first, *(() if self._clock.monotonic() < self._spared_until else originals)):
                 # A deletion can take minutes, in which the next restore point may get a reader.
                 if lacks(margin) and not self._is_needed(kept, self._list_mounted()):
                     self._give_way(kept)
+
+    def spare_originals(self) -> None:
+        """Let only the restore points of copies give way for a while, because a copy is being filled."""
+        self._spared_until = self._clock.monotonic() + SPARING_TIME
+
+    def measure_room_for_copy(self) -> int:
+        """Return the bytes that can be written before services lack space, or an original's restore point gives way."""
+        points, (size, free) = self.list(), self._disk_space(self._root)
+        last_undos = select_last_undos(points)
+        is_at_stake = any(kept not in last_undos and not self._is_of_copy(kept) for kept in points)
+        return free - (full_disk.wanted_free(size) if is_at_stake else full_disk.reserved_for_services(size))
+
+    def _is_of_copy(self, kept: LocalVolume) -> bool:
+        live = stored_data(self._root / kept.labels[KEPT_OF])
+        return bool(live and live.generation and live.generation.is_in_copy)
 
     def _is_needed(self, kept: LocalVolume, mounted: Collection[str]) -> bool:
         name = kept.name

@@ -9,6 +9,7 @@ from pyswarm.api.backups import *
 from pyswarm.api.builds import *
 from pyswarm.api.bundles import *
 from pyswarm.api.control import *
+from pyswarm.api.copies import *
 from pyswarm.api.dispatcher import *
 from pyswarm.api.dns import *
 from pyswarm.api.domains import *

@@ -32,6 +32,7 @@ from pyswarm.specs import (
     NodeSpec,
     SecretSpec,
     ServiceSpec,
+    StrMap,
     VolumeSpec,
 )
 
@@ -210,7 +211,7 @@ class UpdateRequest(Message):
     accepted_risks: tuple[str, ...] | None = None
     """As in CreateRequest."""
     backup_time: float = 0.0
-    """For a volume restore: when the backup was made, if the client knows. Only the risks depend on it."""
+    """For a volume restore: when the backup was made, if the client knows. It tells which release wrote the data."""
     backup_group: tuple[str, ...] = ()
     """For a volume restore: the group that the backup has recorded, if any. It is restored instead of the volume's
     present group."""
@@ -309,6 +310,8 @@ class DeployRequest(Message):
     without_start: bool = False
     """For a Compose project: only create the new containers, so that the client can start them. A service is left
     stopped unless its containers run and stay."""
+    rehearsed_images: StrMap = field(default_factory=dict[str, str])
+    """By service: the pinned image that was rehearsed. The service gets it even if its tag has moved since."""
 
     @property
     def pending_builds(self) -> tuple[str, ...]:

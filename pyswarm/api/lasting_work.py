@@ -6,6 +6,7 @@ None until it has arrived."""
 from typing import NamedTuple
 
 from pyswarm.api.control import DeployRequest, ObjectBox, UpdateRequest
+from pyswarm.api.copies import CopyStackRequest
 from pyswarm.api.git import ChangeGitRequest, ConnectGitRequest
 from pyswarm.api.reboots import RebootNodesRequest
 from pyswarm.api.releases import CancelReleaseRequest, RollbackStackRequest
@@ -64,6 +65,11 @@ def replacement(request: ReplacementRequest, response: object) -> LastingWork | 
 
 def deploy(request: DeployRequest, response: object) -> LastingWork | None:
     return None if request.dry_run else LastingWork("deploy", f"see `pyswarm status {request.stack}`")
+
+
+def copy(request: CopyStackRequest, response: object) -> LastingWork | None:
+    work = LastingWork(f"copy {request.stack}", f"remove it with `pyswarm stack rm {request.stack}`")
+    return work if request.action in ("create", "start") else None
 
 
 def rollback(request: RollbackStackRequest, response: object) -> LastingWork | None:

@@ -38,6 +38,7 @@ from pyswarm.api.control import (
     UnlockKeyResponse,
     UpdateRequest,
 )
+from pyswarm.api.copies import CopyPlan, CopyStackRequest
 from pyswarm.api.dispatcher import (
     AnswerInput,
     AnswerMessage,
@@ -88,7 +89,13 @@ from pyswarm.api.notifications import AddChannelRequest, ChannelRequest, Channel
 from pyswarm.api.paths import PathsRequest, PathsResponse
 from pyswarm.api.previews import AllowInPreviewsRequest, PreviewRequest, PreviewsResponse
 from pyswarm.api.reboots import RebootNodesRequest
-from pyswarm.api.refreshes import CopyVolumesRequest, PlanRefreshRequest, RefreshPlan
+from pyswarm.api.refreshes import (
+    CopyVolumesRequest,
+    PlanRefreshRequest,
+    RefreshPlan,
+    SwitchStackRequest,
+    SwitchStackResponse,
+)
 from pyswarm.api.releases import (
     AbandonDeployRequest,
     CancelReleaseRequest,
@@ -132,6 +139,7 @@ from pyswarm.api.variables import (
     CheckRestoreRequest,
     DataWarnings,
     GenerateVariablesRequest,
+    PassVariablesRequest,
     StackKeyRequest,
     StackKeyResponse,
     VariablesRequest,
@@ -358,6 +366,7 @@ GENERATE_VARIABLES = _once(
 CHANGE_VARIABLES = _once(
     "ChangeVariables", ChangeVariablesRequest, RisksResponse, "operator", leaves=work.nothing
 )
+PASS_VARIABLES = _once("PassVariables", PassVariablesRequest, Empty, "operator", leaves=work.nothing)
 CHECK_VARIABLES = _repeatable("CheckVariables", ChangeVariablesRequest, DataWarnings, "operator")
 CHECK_RESTORE = _repeatable("CheckRestore", CheckRestoreRequest, DataWarnings, "operator")
 REBOOT_NODES = _once("RebootNodes", RebootNodesRequest, RisksResponse, "admin", leaves=work.reboot)
@@ -367,6 +376,7 @@ REPLACE_DATA = _once(
 CHECK_RISKS = _repeatable("CheckRisks", CheckRisksRequest, RisksResponse, "operator")
 PREVIEWS = _repeatable("Previews", Empty, PreviewsResponse, "viewer")
 OPEN_PREVIEW = _once("OpenPreview", PreviewRequest, Preview, "operator", leaves=work.nothing)
+COPY_STACK = _once("CopyStack", CopyStackRequest, CopyPlan, "operator", leaves=work.copy)
 ALLOW_IN_PREVIEWS = _once("AllowInPreviews", AllowInPreviewsRequest, Empty, "admin", leaves=work.nothing)
 STACK_KEY = _once("StackKey", StackKeyRequest, StackKeyResponse, "operator", leaves=work.nothing)
 SET_UP_BACKUPS = _once("SetUpBackups", SetUpBackupsRequest, SetUpBackupsResponse, "admin", leaves=work.backup)
@@ -392,6 +402,7 @@ RENEW_CERTIFICATE = _once(
     "RenewCertificate", RenewCertificateRequest, Empty, "operator", leaves=work.certificate_renewal
 )
 MAINTENANCE = _once("Maintenance", MaintenanceRequest, MaintenanceResponse, "operator", leaves=work.nothing)
+SWITCH_STACK = _once("SwitchStack", SwitchStackRequest, SwitchStackResponse, "operator", leaves=work.nothing)
 CONFIRM_ROUTES = _repeatable("ConfirmRoutes", Empty, ConfirmRoutesResponse, "admin")
 NODE_IMAGES = _repeatable("NodeImages", NodeImagesRequest, HeldImagesResponse, "admin")
 DNS = _repeatable("Dns", Empty, DnsResponse, "viewer")

@@ -4,11 +4,11 @@ from dataclasses import field
 from typing import Literal
 
 from pyswarm.api.restores import RestoredVolume, RestorePlan
-from pyswarm.objects import MountContent, PlanBasis
+from pyswarm.objects import Closure, MountContent, PlanBasis
 from pyswarm.plumbing.message import Message, dataclass
 from pyswarm.specs import StrMap
 
-UnmatchedCause = Literal["not-in-source", "not-in-target", "shared", "scattered", "bind"]
+UnmatchedCause = Literal["not-in-source", "not-in-target", "shared", "scattered", "bind", "excluded"]
 """`shared`: a service of another stack mounts it. `scattered`: it or its partner is not on one node's own disk."""
 
 
@@ -19,6 +19,10 @@ class PlanRefreshRequest(Message):
     source: str = ""
     at: float = 0.0
     """As in `PlanRestoreRequest`, but 0 stands for the source's live data."""
+    only: tuple[str, ...] = ()
+    """The volumes to copy, by their short names or their full ones in either stack; all if this is empty."""
+    excluded: tuple[str, ...] = ()
+    """The volumes that stay as they are."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -64,10 +68,35 @@ class RefreshPlan(Message):
     """The names of the services that stop during the switch."""
     migrating: tuple[str, ...] = ()
     """Those that have a `pre_deploy` command, or whose completion others await."""
+    scrubbing: tuple[str, ...] = ()
+    """Those that have a `scrub` command."""
     jobs: tuple[str, ...] = ()
-    """Those that have a schedule, which is paused."""
+    """Those that have a schedule, which is paused if the stack `is_closed`."""
     warnings: tuple[str, ...] = ()
     basis: PlanBasis | None = None
+    is_selective: bool = False
+    """Whether it follows an `only` or `excluded` of the request, which 0.10.0 ignores."""
+    running: tuple[str, ...] = ()
+    """The names of the services that will run on the copied data."""
+    is_closed: bool = False
+    """Whether the stack will be closed."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SwitchStackRequest(Message):
+    """Opens or closes a stack."""
+
+    stack: str
+    is_open: bool = False
+    original: str = ""
+    """The stack whose data it has, if it got that in a way that the leader could not see."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SwitchStackResponse(Message):
+    closure: Closure | None = None
+    absent: tuple[str, ...] = ()
+    """The host names of the unreachable nodes that may still run its tasks as before."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -36,6 +36,8 @@ class SourceFile(Message):
     source: str = ""
     """The config or secret whose data this file holds. In a deploy request, this is the object's name. In a stored
     revision, it is the id of the version that was deployed."""
+    is_committed: bool = False
+    """For a config: whether git has its file, so that it is code, and a temporary copy gets it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -65,6 +67,8 @@ class StackSources(Message):
     """The variables of `x-pyswarm.generate`. Each had a value, which may have come from an encrypted file."""
     generated_variables: tuple[str, ...] = ()
     """The `variables` whose values the leader made. The leader sets this, and hides those values from clients."""
+    is_trimmed: bool = False
+    """Whether the env files lack the values that the stack does not use, because those may be its original's."""
 
 
 ValueRoute = Literal["shell", "dotenv", "option", "compose", "file", "build", "mount"]
@@ -75,7 +79,7 @@ ValueRoute = Literal["shell", "dotenv", "option", "compose", "file", "build", "m
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LocalValue(Message):
-    """A value that a preview would get from the deploying machine, and that is not committed with its project."""
+    """A value that a copy would get from the deploying machine, and that is not committed with its project."""
 
     name: str = ""
     """The variable's name; "" for the whole content of a file."""
@@ -130,7 +134,9 @@ class Release(Message):
     risks: tuple[Reason, ...] = ()
     """The risks that only the client can find, for the leader to judge with its own."""
     local_values: tuple[LocalValue, ...] = ()
-    """For a preview: the values that the leader compares with production's. It does not store them."""
+    """For a copy: the values that the leader compares with its original's. It does not store them."""
+    originals: tuple[str, ...] = ()
+    """For a stack's first deploy: the stacks that were deployed from the same project."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

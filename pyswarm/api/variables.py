@@ -45,6 +45,15 @@ class ChangeVariablesRequest(Message):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class PassVariablesRequest(Message):
+    """Stores the values that these variables have in the stack `original` with `stack`, which need not exist."""
+
+    stack: str
+    original: str = ""
+    names: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class StackKeyRequest(Message):
     stack: str
     create: bool = False

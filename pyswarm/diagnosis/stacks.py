@@ -28,6 +28,7 @@ from pyswarm.rules.services.schedule_summary import ScheduleSummary, summarize_s
 from pyswarm.rules.stacks import repositories, revisions
 from pyswarm.rules.stacks.checkpoints import is_at_checkpoint
 from pyswarm.rules.stacks.failed_releases import advice_for, failure_text
+from pyswarm.rules.tasks.closure import describe_closure
 from pyswarm.rules.tasks.pending_reasons import end_reason
 from pyswarm.rules.tasks.states import is_job, lost, running, updating, wanted
 from pyswarm.rules.volumes.kept_data import without_kept
@@ -201,8 +202,10 @@ class PreviewSummary:
     """Empty unless the managers deploy it from a branch."""
     created_at: float
     deployed_at: float
-    expires_at: float
+    expires_at: float | None
+    """None for a copy that is kept."""
     private: bool
+    is_copy: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -232,6 +235,8 @@ class StackSummary:
     """See `list_deploy_warnings`. They do not count towards its `level`."""
     maintenance: str = ""
     """One line on the maintenance that a user has turned on. It does not count towards its `level`."""
+    closed: str = ""
+    """See `describe_closed`. It does not count towards its `level`."""
 
 
 def worst(levels: Iterable[Level]) -> Level:
@@ -283,7 +288,8 @@ def _as_preview(summary: StackSummary, preview: Preview, cluster: Snapshot) -> S
         branch=preview.name if preview.from_branch else "",
         created_at=preview.created_at,
         deployed_at=preview.deployed_at,
-        expires_at=preview.expires_at,
+        expires_at=None if preview.is_copy and not preview.lifetime else preview.expires_at,
+        is_copy=preview.is_copy,
         private=preview.settings.is_private,
     )
     addresses = sorted(summary.addresses, key=lambda each: each.url.split("/")[2:3] != [preview.host])
@@ -333,6 +339,7 @@ def _summarize(name: str, cluster: Snapshot, entrance: Entrance) -> StackSummary
         level=level,
         state=State.MAINTENANCE if maintenance and state == State.HEALTHY else state,
         maintenance=_describe_maintenance(name, maintenance) if maintenance else "",
+        closed=describe_closed(name, cluster),
         running=sum(service.running for service in services),
         desired=sum(service.desired for service in services),
         is_compose_project=any(is_project_service(service.spec) for service in members),
@@ -345,6 +352,12 @@ def _summarize(name: str, cluster: Snapshot, entrance: Entrance) -> StackSummary
         volumes=tuple(_volume_summary(volume, cluster) for volume in volumes),
         warnings=tuple(list_deploy_warnings(name, cluster)),
     )
+
+
+def describe_closed(stack: str, cluster: Snapshot) -> str:
+    """Return why the stack is closed and how to open it, or "" if it is open."""
+    closures = (s.closure for s in cluster.known.services.values() if s.closure and stack_of(s) == stack)
+    return describe_closure(stack, closure) if (closure := next(closures, None)) else ""
 
 
 def _describe_maintenance(stack: str, maintenance: Maintenance) -> str:

@@ -15,6 +15,10 @@ REMEDY = (
     "free some space as root on that node: `pyswarm system df -v` shows what uses it, and `pyswarm system prune`, "
     "`service rm`, `rm -f`, `image rm`, `volume rm` and `volume purge` work on a full disk"
 )
+COPY_REMEDY = (
+    "free space there (see `pyswarm system df`). `stack copy` and `stack restore` can also leave a volume out "
+    "with --except"
+)
 
 
 def reserved_for_services(disk_size: int) -> int:

@@ -3,7 +3,7 @@
 from contextlib import suppress
 from pathlib import Path
 
-BUILD = 1000
+BUILD = COPY = 1000
 
 
 def read(pid: int) -> int:

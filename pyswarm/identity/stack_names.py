@@ -1,7 +1,8 @@
 """Says which stack an object belongs to, and builds and parses the names in a stack. Does no I/O.
 
 `shop_web` is the member `web` of the stack `shop`, and `shop--login` is the stack of its preview `login`. Its previews
-share the variables and the key that are stored under `shop:previews`."""
+share the variables and the key that are stored under `shop:previews`. Only its temporary copies get the variables under
+`shop:copies`."""
 
 from collections.abc import Mapping
 from typing import Protocol
@@ -13,6 +14,7 @@ from pyswarm.specs import STACK_LABEL  # noqa: TID251
 IN_ANY_STACK = ("label", STACK_LABEL)
 """The list filter for the members of all stacks."""
 
+_COPIES_SUFFIX = ":copies"
 _RECORDS = (objects.GitSource, objects.StackOrder, objects.StackPreviews, objects.StackVariables)
 _WITH_STACK = (objects.StackRevision, objects.StoredBundle, objects.RestorePoint, objects.DefinitionFile)
 
@@ -86,6 +88,16 @@ def shared_name(stack: str) -> str:
     return stack + objects.SHARED_SUFFIX
 
 
+def copies_name(stack: str) -> str:
+    """Return the name under which the variables for a stack's temporary copies are stored. No branch gets them."""
+    return stack + _COPIES_SUFFIX
+
+
+def list_holders(stack: str) -> dict[str, str]:
+    """Return the names under which the variables of a stack, of its previews and of its copies are stored."""
+    return {"variables": stack, "previews": shared_name(stack), "copies": copies_name(stack)}
+
+
 def owner_of(name: str) -> str:
     """Return the stack whose roles apply to the variables and the key that are stored under a name."""
-    return name.removesuffix(objects.SHARED_SUFFIX)
+    return name.removesuffix(_COPIES_SUFFIX if name.endswith(_COPIES_SUFFIX) else objects.SHARED_SUFFIX)

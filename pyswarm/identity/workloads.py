@@ -141,6 +141,10 @@ STOPS_AFTER_DEPENDENTS = _rule("`stack rm` stops it after the services that depe
 
 KEEPS_ENDED_LOGS = _rule("Its logs outlast the task history", SWARM, STACK)
 
+KEEPS_OFF_FOREIGN_DATA = _rule(
+    "It does not begin to write to another stack's data unasked", SWARM, STACK, COMPOSE
+)
+
 HAS_REVISIONS = _rule("Its stack's history records its changes", SWARM, STACK)
 
 

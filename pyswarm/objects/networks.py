@@ -61,6 +61,8 @@ class Member(Message):
     """Whether the task, which is starting, gets its service's connections while the service has no healthy task."""
     awaits_ports: bool = False
     """Whether the task lacks only its ports. Its service's tasks find it, since it may need them to open those."""
+    closed_group: str = ""
+    """See `pyswarm.rules.tasks.closure.closed_group`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

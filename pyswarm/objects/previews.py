@@ -1,5 +1,6 @@
 """Previews: short-lived copies of a stack, each of which is a stack of its own."""
 
+import math
 from dataclasses import field, replace
 from typing import Literal
 
@@ -74,6 +75,14 @@ class Preview(Message):
     nodes: tuple[str, ...] = ()
     volumes: tuple[str, ...] = ()
     """Once it is cleared: the names that its volumes had."""
+    is_copy: bool = False
+    """Whether it is a temporary copy, which has the code and the data of `of`, and any stack name."""
+    lifetime: float = 0.0
+    """For a temporary copy: seconds from its creation to its removal, or 0 if it is kept."""
+    seed: bytes = field(default=b"", repr=False)
+    """For a temporary copy: the source of its random values, encrypted."""
+    is_rehearsal: bool = False
+    """Whether it is a temporary copy for trying a release. It has no public host, and `keep` only renews its lease."""
 
     @property
     def host(self) -> str:
@@ -81,6 +90,8 @@ class Preview(Message):
 
     @property
     def expires_at(self) -> float:
+        if self.is_copy:
+            return self.created_at + (self.lifetime or math.inf)
         return self.deployed_at + self.settings.expire_after
 
 
@@ -118,4 +129,5 @@ class StackPreviews(Message):
         return [preview for preview in self.previews if preview.state == "active"]
 
     def named(self, name: str) -> Preview | None:
-        return next((preview for preview in self.active if preview.name == name), None)
+        """Return the preview of this name. A branch must never get a temporary copy, with its data."""
+        return next((p for p in self.active if p.name == name and not p.is_copy), None)

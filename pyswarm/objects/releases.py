@@ -50,8 +50,26 @@ class RemovedService(Message):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class CopySetting(Message):
+    """Whose data a stack holds, and whether it may act on the world with it. See `manager.core.closing`."""
+
+    original: str = ""
+    """The stack whose data it has been given; "" if it has only its own."""
+    is_open: bool = False
+    opened_in: str = ""
+    """The `Cluster.series` in which it was opened. A restored cluster has a new one, so it opens its stacks anew."""
+    is_left: bool = False
+    """Whether its stack has been removed. It still guards the data that is left."""
+
+    @property
+    def is_closed(self) -> bool:
+        return bool(self.original) and not self.is_open
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class StackOrder(Message):
-    """The order of a stack's changes, and their notes. Its id is the stack's name, and it outlives the stack."""
+    """The order of a stack's changes, their notes, and whether it is a copy. Its id is the stack's name, and it
+    outlives the stack."""
 
     id: str
     meta: Meta = field(default_factory=Meta)
@@ -79,6 +97,9 @@ class StackOrder(Message):
     """After `stack rm --volumes`: the `last_images`, which the nodes need not keep for the stack's next build."""
     last_images: tuple[str, ...] = ()
     """The images that the stack had when it was last removed."""
+    copy: CopySetting = field(default_factory=CopySetting)
+    former_copy: CopySetting | None = None
+    """The setting of a removed stack whose successor has begun without its data. It returns with that data."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -189,6 +210,8 @@ class StackRevision(Message):
     """Whether the revision needs no further notification: one about its outcome has been queued, or none is needed."""
     has_sources: bool = False
     """Whether the revision's content includes the Compose files that it was deployed from."""
+    has_trimmed_sources: bool = False
+    """`StackSources.is_trimmed`, which the stack's next deploy keeps up."""
     content: bytes = b""
     """The revision's `RevisionContent`, compressed and encrypted. Empty in every API response."""
     log: bytes = b""
@@ -288,6 +311,8 @@ class GitSettings(Message):
     """The `Release.timeout` of each commit."""
     previews: tuple[str, ...] = ()
     """Shell-style patterns for the branches that get a preview."""
+    rehearse: bool = False
+    """Whether each commit first runs on a temporary copy of the stack's data."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -87,7 +87,7 @@ class JobStatus(Message):
     paused_at: float = 0.0
     """When a user paused the schedule; 0 if it is not paused. It is not in the spec, so that deploys keep it."""
     rehearsed_since: float = 0.0
-    """When a rehearsal paused the schedule; 0 in a cluster that is none, or has taken over."""
+    """When the closing of its stack paused the schedule; 0 while that is open."""
 
     @property
     def paused_since(self) -> float:
@@ -134,6 +134,16 @@ class Maintenance(Message):
 
     since: float = 0.0
     message: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Closure(Message):
+    """Why a stack cannot act on the world."""
+
+    original: str = ""
+    """The stack whose data it holds. On a restored cluster, a stack that is no copy stands for its own original."""
+    is_restored: bool = False
+    """Whether it is closed only because its cluster was restored and has not taken over."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -191,6 +201,8 @@ class Service(Message):
     """The name of the job that the leader has started for the due command. See `manager.releases.due_commands`."""
     maintenance: Maintenance | None = None
     """The same in all services of a stack. It is not in the spec, so that deploys and rollbacks keep it."""
+    closure: Closure | None = None
+    """Set while its stack is closed. The leader derives it from the stack's `CopySetting`."""
 
     @property
     def is_pre_deploy_due(self) -> bool:

@@ -7,6 +7,7 @@ from typing import Literal
 
 from pyswarm.objects.contents import MountContent
 from pyswarm.objects.meta import Meta, Reason
+from pyswarm.objects.services import Closure
 from pyswarm.plumbing.message import Message, dataclass
 from pyswarm.specs import EndpointSpec, GenericResource, Mount, PortConfig, Route, StrMap, TaskSpec
 
@@ -324,6 +325,8 @@ class Task(Message):
     """If the task is a restart of a project's container: the exit code of the run before it."""
     reserved_names: tuple[str, ...] = ()
     """The DNS names that resolve only within the task's stack. See `manager.tasks.reserved_names`."""
+    closure: Closure | None = None
+    """That of its service. Its node then lets it reach only the members of its `closed_group`."""
 
     @property
     def kept_container(self) -> str:

@@ -32,6 +32,8 @@ class Generation(Message):
     """After a failover: the time of the parent's state that this generation continues."""
     volume_id: str = ""
     """Tells the data apart from that of a removed volume with the same name."""
+    is_in_copy: bool = False
+    """Whether its stack is a copy of another. The volume's restore points are then the first to give way."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -41,6 +43,17 @@ class PlanBasis(Message):
     revision: str = ""
     variables: str = ""
     generations: StrMap = field(default_factory=dict[str, str])
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DueScrub(Message):
+    """Marks another stack's data until it is scrubbed. See `manager.releases.scrubs`."""
+
+    services: tuple[str, ...] = ()
+    """The names of the services that had a scrub when the data came."""
+    job: str = ""
+    """The name of the job that is running, or has failed."""
+    failure: Reason | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -73,6 +86,10 @@ class Replacement(Message):
     """What must not change before the commit. None in a loan, and if 0.10.0 began it."""
     is_migrated: bool = False
     """As in `RestoredCode`."""
+    scrub: DueScrub | None = None
+    """From the commit on: the `Volume.scrub` of the new data."""
+    is_in_copy: bool = False
+    """From the commit on: as in its `Generation`."""
 
     @property
     def held_services(self) -> tuple[str, ...]:
@@ -442,6 +459,8 @@ class Volume(Message):
     """The directory on the home node that this record stands for. See `pyswarm.rules.volumes.directories`."""
     is_unused: bool = False
     """With `node_path`: whether the record only remains for its restore points."""
+    scrub: DueScrub | None = None
+    """While this is set, only its stack's databases run, and its data gets no backup, replica or restore point."""
 
     @property
     def operation(self) -> Operation | None:

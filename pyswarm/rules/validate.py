@@ -663,6 +663,8 @@ def _own_volumes(spec: ServiceSpec) -> Problems:
             ("volumes_per_slot",),
             "only replicated services have slots (numbered replicas): use mode replicated",
         )
+    if spec.scrub:
+        yield FieldProblem(("scrub",), "cannot reach every replica's own volumes: give it to another service")
     if not sources:
         yield FieldProblem(
             ("volumes_per_slot",), "the service mounts no named volume: name one, e.g. data:/var/lib/db"

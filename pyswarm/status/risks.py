@@ -33,6 +33,7 @@ class RiskCode(StrEnum):
     OTHER_FILES_READ = "other-files-read"
     VARIABLES_INHERITED = "variables-inherited"
     PREVIEW_GETS_VALUES = "preview-gets-values"
+    COPY_GETS_VALUES = "copy-gets-values"
     OLD_PASSWORD_NEEDED = "old-password-needed"
     DATA_HAS_OTHER_PASSWORD = "data-has-other-password"
     RUN_STOPPED_BY_MOVE = "run-stopped-by-move"
@@ -45,6 +46,7 @@ class RiskCode(StrEnum):
     WRITES_LOST = "writes-lost"
     MIGRATION_WITHOUT_CHECKPOINT = "migration-without-checkpoint"
     DATA_REPLACED = "data-replaced"
+    STACK_CLOSED = "stack-closed"
     FILES_OLDER_THAN_DATABASE = "files-older-than-database"
     LAST_NODE_DRAINED = "last-node-drained"
     DEPENDENCY_STRANDED = "dependency-stranded"
@@ -126,6 +128,7 @@ VERDICTS: Mapping[str, Verdict] = {
     RiskCode.OTHER_FILES_READ: Verdict.REFUSE,
     RiskCode.VARIABLES_INHERITED: Verdict.REFUSE,
     RiskCode.PREVIEW_GETS_VALUES: Verdict.REFUSE,
+    RiskCode.COPY_GETS_VALUES: Verdict.REFUSE,
     # Sharing uploads is normal, and data that no service misses stays where it is.
     Code.SECOND_WRITER: Verdict.WARN,
     Code.NEW_SHARED_VOLUME: Verdict.WARN,
@@ -142,6 +145,7 @@ VERDICTS: Mapping[str, Verdict] = {
     RiskCode.DATA_REPLACED: Verdict.WARN,
     RiskCode.DATA_HAS_OTHER_PASSWORD: Verdict.WARN,
     # Work pauses or fails, and the data stays.
+    RiskCode.STACK_CLOSED: Verdict.WARN,
     RiskCode.LAST_NODE_DRAINED: Verdict.WARN,
     RiskCode.SERVICE_STRANDED: Verdict.WARN,
     RiskCode.DEPENDENCY_STRANDED: Verdict.WARN,

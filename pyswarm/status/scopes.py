@@ -30,6 +30,7 @@ OWN_ARGUMENTS: Mapping[str, str] = {
     Code.CA_REFUSED: "detail",
     Code.CA_UNREACHABLE: "detail",
     Code.CA_UNTRUSTED: "detail",
+    Code.CANNOT_BE_CLOSED: "opening",
     Code.CERTIFICATE_UNUSABLE: "detail secret",
     Code.CHALLENGE_FAILED: "detail",
     Code.CHECK_FAILS: "host path",
@@ -77,6 +78,7 @@ OWN_ARGUMENTS: Mapping[str, str] = {
     Code.NETWORK_OWNER_STOPPED: "task",
     Code.NEW_SHARED_VOLUME: "service volume",
     Code.NO_HEALTHY_TASK: "service",
+    Code.NODE_CANNOT_CLOSE: "opening",
     Code.NODE_EXHAUSTED: "detail",
     Code.NOT_RESTARTED: "task",
     Code.PATH_ELSEWHERE: "source",
@@ -116,6 +118,7 @@ OWN_ARGUMENTS: Mapping[str, str] = {
     Code.VOLUME_WENT_BACK: "kept volume",
     Code.WAITING_FOR_DISK: "paths source volumes",
     Code.WAITING_FOR_NEW_DATA: "service",
+    Code.SCRUB_FAILED: "service stack",
     Code.WAITING_FOR_PATH_NODE: "source",
     Code.WAITING_FOR_VOLUME_CHECK: "volume",
     Code.WAITING_FOR_VOLUME_COPY: "volume volume_alias",
@@ -130,8 +133,8 @@ _OWN = """
     data-unused database-version-mismatch volume-data-hidden traefik-guard-ignored sort-order-changes
     port-closed volume-starts-empty database-port-published other-files-read old-password-needed
     data-has-other-password replica-passed-over live-data-passed-over
-    variables-inherited preview-gets-values
-    writes-lost data-replaced files-older-than-database migration-without-checkpoint
+    variables-inherited preview-gets-values copy-gets-values
+    writes-lost data-replaced stack-closed files-older-than-database migration-without-checkpoint
     home-may-still-write replicas-end failover-ends backups-end backup-schedule-ends backup-hook-removed
     unknown-acceptance retention-shortened setting-ignored syntax-outdated project-renamed static-address-shared
     override-file-unused dotenv-overridden variables-unused variables-not-generated build-node-chosen

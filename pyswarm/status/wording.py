@@ -299,6 +299,7 @@ TEXT: dict[str, Template] = {
     Code.MISSING_WIREGUARD: "without WireGuard to encrypt its traffic (packages wireguard-tools, wireguard-go)",
     Code.MISSING_DEVICE: "without {device}",
     Code.MISSING_DOCKER_SOCKET: "without Docker's socket (managers have it, and workers labelled {label}=true)",
+    Code.NODE_CANNOT_CLOSE: "too old to run a closed stack (upgrade it, or run `{opening}`)",
     Code.VOLUME_ELSEWHERE: "not holding the volume {volume}",
     Code.VOLUME_BUSY: "still using the volume {volume} for a removed task",
     Code.PATH_ELSEWHERE: "without the data in {source}",
@@ -316,6 +317,7 @@ TEXT: dict[str, Template] = {
     # Tasks that have not started.
     Code.NO_SUITABLE_NODE: _no_suitable_node,  # Docker
     Code.ALLOCATION_FAILED: "{detail}",
+    Code.CANNOT_BE_CLOSED: "its stack is closed, and {option} would let it out: remove that, or run `{opening}`",
     Code.WAITING_FOR_CLUSTER_RESTORE: "waiting for `pyswarm restore` to load its images and volumes",
     Code.WAITING_FOR_VOLUME_NODE: _with(
         "waiting for node {node}, which holds the volume {volume}: {cause}", "copy", "; copy on {copy}"
@@ -338,6 +340,8 @@ TEXT: dict[str, Template] = {
     Code.KILLED_AT_STOP: "killed {period} after its stop signal: raise `stop_grace_period`, or set `init: true` if it "
     "ignores the signal",
     Code.WAITING_FOR_NEW_DATA: "paused while the data of {service} is replaced",
+    Code.WAITING_FOR_SCRUB: "paused until the copied data is scrubbed",
+    Code.SCRUB_FAILED: "nothing starts on the copied data, because the scrub of {service} has not succeeded: {cause}",
     Code.WAITING_FOR_PRE_START: "waiting for another replica to run the pre_start hooks",
     Code.WAITING_FOR_PREVIOUS_TASK: "waiting for the previous task to stop",
     Code.PREVIOUS_TASK_FAILED: "the previous task failed: {cause}",
@@ -855,6 +859,8 @@ ADVICE: Mapping[str, Template] = {
     Code.DATABASE_SHARED: "Keep one server: remove a second service, or run `pyswarm service scale {name}=1` and "
     "end any autoscaling. Then check the data. `x-pyswarm: {{volumes_per_slot: true}}` gives each replica its own, "
     "empty volume.",
+    Code.SCRUB_FAILED: "Mend the command and deploy the stack again, or return to its old data with "
+    "`pyswarm stack restore {stack} --undo`.",
     Code.WAITING_FOR_DISK: _disk_advice,
     Code.DATABASE_UNREADABLE: _database_advice,
     Code.WAITING_FOR_PATH_NODE: "A bind mount's data does not move. Make {node} available again, or copy {source} "

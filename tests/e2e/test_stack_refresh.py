@@ -41,7 +41,7 @@ class Site(Project):
         self.app = {
             **client,
             "command": ["sh", "-c", "psql -qAt -c 'TABLE orders' > /tmp/seen; sleep infinity"],
-            "volumes": ["uploads:/uploads", f"{name}-only:/cache"],
+            "volumes": ["uploads:/uploads", f"{name}-only:/{name}"],
             "x-pyswarm": {"keep_anonymous_volumes": False},
         }
         self.migrate("CREATE TABLE IF NOT EXISTS orders (name text)")
@@ -80,7 +80,7 @@ def refresh_from_now(shop: Site, staging: Site) -> None:
 
     output = staging.succeed(*REFRESH, *ACCEPT)
     assert "staging_staging-only  stays as it is" in output and "is not copied" in output
-    assert "`pyswarm service resume staging_mail`" in output
+    assert "`pyswarm stack open staging`" in " ".join(output.split())
     assert staging.state() == shop.state() == ("a", "a")
     assert staging.shell("cat /tmp/seen", service="app") == "a|migrated"
     assert staging.admits("worker", "own")
@@ -93,6 +93,26 @@ def refresh_from_now(shop: Site, staging: Site) -> None:
     assert "paused" in staging.succeed("status", "staging").lower()
     staging.succeed("stack", "restore", "staging", "--undo", "--accept", "writes-lost")
     assert staging.state() == ("x", "x")
+
+
+def refresh_with_a_scrub(staging: Site) -> None:
+    """The scrub needs the migration's column, and runs beside the server of its own service."""
+    db = staging.file["services"]["db"]
+
+    def deploy_scrub(statement: str) -> None:
+        db["x-pyswarm"] = {"scrub": ["psql", "postgres://staging:staging@db/staging", "-c", statement]}
+        staging.succeed("deploy")
+
+    deploy_scrub("UPDATE oders SET note = 'scrubbed'")
+    for _ in range(2):
+        assert 'relation "oders" does not exist' in staging.fail(*REFRESH, *ACCEPT)
+        assert not staging.cluster.running("staging_app")
+    staging.succeed("stack", "restore", "staging", "--undo", "--accept", "writes-lost")
+    assert staging.state() == ("x", "x")
+
+    staging.fail(*REFRESH, *ACCEPT)
+    deploy_scrub("UPDATE orders SET note = 'scrubbed'")
+    assert staging.shell("cat /tmp/seen", service="app") == "a|scrubbed"
 
 
 def refresh_from_the_log(shop: Site, staging: Site) -> None:
@@ -134,4 +154,5 @@ def test_staging_gets_productions_data_and_keeps_its_own_passwords(tmp_path: Pat
         staging.sql("CREATE USER worker PASSWORD 'own'")
 
         refresh_from_now(shop, staging)
+        refresh_with_a_scrub(staging)
         refresh_from_the_log(shop, staging)

@@ -2,7 +2,8 @@
 
 import time
 from collections import defaultdict
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from functools import partial
 
 from tests.e2e.cluster import until
@@ -38,12 +39,15 @@ def check_jobs(shop: Project) -> None:
     _report(shop, "jobs ran twice", app.ledger.repeated_jobs(runs), of=len(runs))
 
 
-def check_copy_without_queue(shop: Project, copy: Shop, read_mails: ReadMails) -> None:
-    """Such a copy runs none of the original's jobs, and takes none away from it."""
-    _check_files(shop, copy)
-    runs = _run_all_jobs(shop, copy, read_mails)
-    _report(shop, "jobs ran twice in the copy", runs.keys() & copy.ledger.jobs.keys(), of=len(runs))
+@contextmanager
+def expecting_no_mail_from_copies(shop: Project) -> Iterator[None]:
+    """Production sends all of its jobs afterwards, so any that a copy has sent too arrives twice."""
+    mails = shop.lab.mailboxes.to_customers
+    earlier = len(mails)
+    yield
     check_jobs(shop)
+    runs = _times_by_job(mails[earlier:])
+    _report(shop, "mails left a copy", [job for job, times in runs.items() if len(times) > 1], of=len(runs))
 
 
 def check_copy(shop: Project, copy: Shop, read_mails: ReadMails, taken: Span) -> None:

@@ -256,17 +256,21 @@ class Shop(App):
             self.write(name, text)
         return version
 
-    @contextmanager
-    def trying_release(self, *, also: str = "SELECT 1", shell: str = "true") -> Iterator[str]:
-        """Yield the number of a version that is in the project only meanwhile. Its migration first runs these."""
-        previous, old_version = self._last_migration, self._laptop.read(self.directory / "app/VERSION")
+    def prepare_migration(self, *, also: str, shell: str) -> str:
+        """Put a new version into the project, and return its number. Its migration first runs this SQL and command."""
         version = self.next_version()
         ((name, code),) = self._migration(version).items()
         steps = f"migrations.RunSQL({also!r}), migrations.RunPython(lambda *_: os.system({shell!r}))"
         self.write(name, f"import os\n{code}    operations[:0] = [{steps}]\n")
         self.write("app/VERSION", version)
-        yield version
-        self._laptop.run(f"rm {name}", self.directory)
+        return version
+
+    @contextmanager
+    def trying_release(self, *, also: str = "SELECT 1", shell: str = "true") -> Iterator[str]:
+        """Like `prepare_migration`, but the version is in the project only meanwhile."""
+        previous, old_version = self._last_migration, self._laptop.read(self.directory / "app/VERSION")
+        yield self.prepare_migration(also=also, shell=shell)
+        self._laptop.run(f"rm app/shop/migrations/{self._last_migration}.py", self.directory)
         self.write("app/VERSION", old_version)
         self._last_migration = previous
 

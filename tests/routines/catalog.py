@@ -2,7 +2,7 @@
 
 from collections.abc import Collection
 
-from tests.routines import daily_work, data, recovery, releases, servers, shop_features
+from tests.routines import copies, daily_work, data, recovery, releases, servers, shop_features
 from tests.routines.playing import Routine, in_projects
 
 _START = (
@@ -54,6 +54,8 @@ ROUTINES = (
     Routine("restore-file", in_projects(recovery.restore_file, ["shop"]), needs=["backup", "reminders"]),
     Routine("undo-release", in_projects(recovery.undo_release, ["shop"]), needs=["reminders"]),
     Routine("refresh-staging", in_projects(recovery.refresh_staging, ["shop"]), needs=["reminders"]),
+    Routine("scrub-staging", in_projects(copies.refresh_with_scrub, ["shop"]), needs=["reminders"]),
+    Routine("rehearse", in_projects(copies.rehearse_migration, ["shop"]), needs=["reminders"]),
     Routine("undo-removal", recovery.restore_removed_stack, needs=["reminders"]),
     Routine(
         "database-apart",
@@ -63,6 +65,7 @@ ROUTINES = (
     ),
     Routine("point-in-time", in_projects(recovery.save_log, ["shop"]), needs=["backup", "reminders"]),
     Routine("undo-delete", in_projects(recovery.undo_delete, ["shop"]), needs=["point-in-time"]),
+    Routine("bring-back", in_projects(copies.bring_back_rows, ["shop"]), needs=["point-in-time"]),
     Routine("lost-database", recovery.restore_lost_server, needs=["point-in-time", "database-apart"]),
     Routine("new-machine", in_projects(recovery.rehearse_on_new_machine, ["shop"]), needs=["point-in-time"]),
     Routine(

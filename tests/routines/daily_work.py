@@ -12,7 +12,8 @@ from tests.routines.shells import Project
 NEW_PASSWORD = "it's $new"
 _FIRST_NOTES = ("generates and stores", "anonymous volume")
 _CLUSTER_CA = "pyswarm domain ca"
-STAGING_NOTES = (*_FIRST_NOTES, _CLUSTER_CA, "stack staging.* gets a copy of the data")
+REFRESH_NOTES = ("stack staging.* gets a copy of the data", "written with another value of SECRET_KEY")
+STAGING_NOTES = (*_FIRST_NOTES, _CLUSTER_CA, *REFRESH_NOTES)
 
 
 def deploy(project: Project) -> None:
@@ -131,6 +132,7 @@ def copy_to_staging(shop: Project) -> None:
     shop.may_warn(*STAGING_NOTES)
     records = shop.stored_records()
     shop.follow("Make a staging copy", {"8081": "8083"})
+    shop.run("pyswarm stack open staging")
     browser, orders = shop.lab.browser, "https://staging.test/orders"
     browser.call(browser.fetch(orders, {"name": "trial"}))
     assert {*records, "trial"} <= set(json.loads(browser.call(browser.fetch(orders)))["orders"])

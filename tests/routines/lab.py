@@ -9,7 +9,7 @@ from pathlib import Path
 
 from pyswarm.api import LogRange
 from pyswarm.client import Client
-from pyswarm.objects import Node, NodeState, Service, StackRevision, Task, TaskState, Volume
+from pyswarm.objects import Network, Node, NodeState, Service, StackRevision, Task, TaskState, Volume
 from pyswarm.rules.tasks.states import is_job, updating
 from tests.e2e.cluster import until
 from tests.e2e.lab_cluster import in_network
@@ -96,6 +96,9 @@ class Lab:
             return State()
         return self.browser.call(_read_state(self._socket()))
 
+    def networks(self) -> Sequence[Network]:
+        return self.browser.call(_read_networks(self._socket()))
+
     def log_ranges(self, stack: str) -> Sequence[LogRange]:
         return self.browser.call(_read_log_ranges(self._socket(), stack))
 
@@ -120,6 +123,11 @@ async def _read_state(socket: Path) -> State:
     async with Client.local(socket) as client:
         lists = (client.nodes(), client.services(), client.tasks(), client.volumes(), client.revisions())
         return State(*await asyncio.gather(*lists))
+
+
+async def _read_networks(socket: Path) -> Sequence[Network]:
+    async with Client.local(socket) as client:
+        return await client.networks()
 
 
 async def _read_log_ranges(socket: Path, stack: str) -> Sequence[LogRange]:

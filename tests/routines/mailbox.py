@@ -20,6 +20,8 @@ CUSTOMERS = "@customers.test"
 class Mailboxes:
     def __init__(self) -> None:
         self._mails: dict[str, list[Mail]] = defaultdict(list)
+        self.to_customers: list[Mail] = []
+        """The mails of all customers' mailboxes together."""
         self.closed: set[str] = set()
         """The names of the mailboxes for which the server refuses mail."""
 
@@ -46,7 +48,9 @@ class Mailboxes:
         body = message.get_body(("plain", "html")).get_content()
         mail = Mail(time.time(), str(message["Subject"]), body, server=session.peer[0])
         for recipient in envelope.rcpt_tos:
-            if not recipient.endswith(CUSTOMERS):
+            if recipient.endswith(CUSTOMERS):
+                self.to_customers.append(mail)
+            else:
                 print(f"mail to {recipient}: {mail.subject}\n{mail.body}", flush=True)
             self._mails[recipient.partition("@")[0]].append(mail)
         return "250 OK"

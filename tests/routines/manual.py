@@ -18,8 +18,13 @@ def headings(page: str) -> list[str]:
 
 def commands(heading: str, page: str = HOW_DO_I) -> list[str]:
     """Return a section's commands, without their comments."""
-    lines = "".join(_blocks(page, heading, "sh")).splitlines()
+    lines = "".join(_blocks(page, heading, "sh")).replace("\\\n", "").splitlines()
     return [re.sub(r"\s+# .*", "", line) for line in lines]
+
+
+def prompted_commands(heading: str, page: str) -> list[str]:
+    """Return the commands that a section shows with their output."""
+    return re.findall(r"^\$ (.+)", "".join(_blocks(page, heading, "console")), re.MULTILINE)
 
 
 def setting(heading: str, page: str = HOW_DO_I) -> dict:

@@ -12,6 +12,7 @@ from pyswarm.rules.backups.times import format_time
 from tests.e2e.cluster import until
 from tests.e2e.ssh_site import address_of
 from tests.routines import aftermath, daily_work, registry
+from tests.routines.alarms import Mail
 from tests.routines.lab import DEADLINE
 from tests.routines.ledger import gaps_in, queue_time
 from tests.routines.playing import in_projects
@@ -129,8 +130,10 @@ def refresh_staging(shop: Project) -> None:
     records = shop.stored_records()
 
     output, span = aftermath.run_timed(shop, refresh)
-    assert "staging_report is paused" in output
-    assert re.search("shop_redis:/data +is not copied", output), "an anonymous volume has no name to match"
+    assert "Pauses staging_report" in output and "staging will be closed" in output
+    shop.run("pyswarm service pause staging_report")
+    shop.run("pyswarm stack open staging")
+    assert "is replaced by a copy of shop_redis:/data" in output, "an anonymous volume is matched by its path"
     staging = call(app.at("https://staging.test"))
     staging.ledger.note_plan(output, span)
     assert call(staging.about())["version"] == version
@@ -138,7 +141,7 @@ def refresh_staging(shop: Project) -> None:
     assert {*records, f"migration-{version}"} - app.ledger.deletions.keys() <= copied
     assert "trial" not in copied
     assert call(staging.attachment(order)) == order
-    aftermath.check_copy_without_queue(shop, staging, partial(shop.lab.mailboxes.read, "staging"))
+    aftermath.check_copy(shop, staging, partial(shop.lab.mailboxes.read, "staging"), span)
     call(staging.store("second-trial"))
     assert shop.stored_records().isdisjoint({"second-trial", f"migration-{version}"})
     daily_work.delete_stack(shop, "staging")
@@ -242,9 +245,15 @@ def rehearse_on_new_machine(shop: Project) -> None:
     copy.ledger.lost_uploads += gaps_in(output)
     assert call(copy.attachment(order)) == order
     assert later in call(copy.stored_records()), "the log is replayed"
-    aftermath.check_copy(
-        shop, copy, lambda: [mail for mail in lab.mailboxes.read("shop") if mail.server == address], span
-    )
+
+    def read_mails() -> list[Mail]:
+        return [mail for mail in lab.mailboxes.read("shop") if mail.server == address]
+
+    on_server = f"ssh root@{server} pyswarm"
+    until(lambda: "cannot send" in shop.run(f"{on_server} logs shop_mailer"), "a reminder is due", DEADLINE)
+    assert not read_mails(), "a restored cluster is closed"
+    shop.run(f"{on_server} stack open shop")
+    aftermath.check_copy(shop, copy, read_mails, span)
     lab.cut_power(server)
 
 

@@ -66,9 +66,14 @@ while not stops:
             continue
     except RedisError as error:
         print(error)
+    except OSError as error:
+        print(f"cannot send {{due[0]}}: {{error}}")
+        queue.zadd("reminders", {{due[0]: time.time() + 30}})
+        continue
     time.sleep(0.2)
 """
-"""It finishes its job before it stops, so that it neither loses nor repeats one by itself."""
+"""It finishes its job before it stops, so that it neither loses nor repeats one by itself. It tries again later
+if the mail server cannot be reached."""
 
 
 def shop_of(project: Project) -> Shop:

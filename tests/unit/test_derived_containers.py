@@ -38,7 +38,7 @@ HOOKS = "healthcheck pre_start post_start pre_stop"
 ONE_OFF = f"{HOOKS} labels hostname mac_address"
 SERVICE_ONLY = (
     "name labels task mode update rollback depends_on cron autoscale volumes_move_after rebalance stopped "
-    "pre_deploy auto_update asked standalone domains canary dump dump_app_only ended maintenance_page"
+    "pre_deploy scrub auto_update asked standalone domains canary dump dump_app_only ended maintenance_page"
 )
 
 

@@ -114,7 +114,7 @@ def test_commands_in_the_example_workflow_exist() -> None:
     named = re.findall(
         r"(?:run:|\||^) +pyswarm (.+)", (ROOT / "examples/ci/deploy.yml").read_text(), re.MULTILINE
     )
-    assert [wrong(_words(line)) for line in named] == [""] * 5
+    assert [wrong(_words(line)) for line in named] == [""] * 3
 
 
 def test_the_check_detects_wrong_commands() -> None:

@@ -579,7 +579,8 @@ def test_pruning_a_service_with_data_is_refused_only_if_a_successor_starts_empty
 async def test_an_operator_is_not_told_the_name_of_another_teams_job(cluster):
     def run_foreign_job(manager, project):
         command = (
-            "service create -d --name audit --mode replicated-job -e HANG=1 --mount src=shop_data,dst=/d"
+            "service create -d --name audit --mode replicated-job -e HANG=1 --mount src=shop_data,dst=/d "
+            "--accept foreign-volume-written"
         )
         manager(*command.split(), service()["image"])
         (task,) = manager.wait_for(

@@ -110,6 +110,7 @@ def _read_settings(form: Form, previous: GitSettings) -> GitSettings:
         prune=form.flag("prune"),
         privileged=form.flag("privileged"),
         previews=form.texts("previews"),
+        rehearse=form.flag("rehearse"),
     )
 
 

@@ -40,6 +40,7 @@ def _serialize(source: GitSource, history: Sequence[StackRevision]) -> Mapping[s
         "prune",
         "privileged",
         "previews",
+        "rehearse",
     )
     return {
         **{name: getattr(source, name) for name in copied_fields},

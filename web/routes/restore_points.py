@@ -1,16 +1,16 @@
-"""List the times to which a stack can return, and restore it from the plan of `pyswarm stack restore`."""
+"""List the times to which a stack can return, and restore or copy it from the plans of the command line."""
 
 import logging
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import asdict, dataclass, field, replace
 from datetime import timedelta, timezone, tzinfo
+from functools import partial
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from aiohttp import web
 
-from pyswarm.api import PlanRestoreRequest, RestorePlan
-from pyswarm.client import Client
+from pyswarm.api import CopyStackRequest, PlanRestoreRequest
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.objects import Reason
 from pyswarm.operations.backups import restore_wording as wording
@@ -19,14 +19,15 @@ from pyswarm.operations.backups.stack_restore import (
     plan_restore,
     restore_stack,
 )
-from pyswarm.operations.volumes.events import Event, Notice
-from pyswarm.operations.volumes.replacing import Replaced
+from pyswarm.operations.copies import wording as copy_wording
+from pyswarm.operations.copies.temporary import copy_stack, plan_copy
+from pyswarm.operations.volumes.events import Event, Notice, OnEvent
 from pyswarm.plumbing.concurrency import Background, until_first
 from pyswarm.rules.backups.times import format_time, parse_time
 from pyswarm.status.risks import is_refusing, name_refusing, risk_id, risk_name
 from pyswarm.transport.consent import Consent
 from web.forms import Form
-from web.request import Call, Route, json_response, read_object
+from web.request import Call, Route, Socket, json_response, read_object
 from web.routes.backups import PROGRESS_PERIOD
 
 log = logging.getLogger(__name__)
@@ -117,15 +118,10 @@ async def restore(call: Call) -> web.StreamResponse:
         names = Form(read_object(await anext(aiter(socket)))).texts("accepted")
         # A risk that has arisen since is not accepted, even under the same name.
         accepted = tuple(risk_id(risk) for risk in risks if risk_name(risk.code) in names)
-        client, progress = call.client.with_consent(Consent(lambda _: None, accepted=accepted)), _Progress()
-        # It outlasts the connection: a closed tab must not keep the migrations from running after the switch.
-        running = call.request.app[RESTORES].start(
-            _carry_out(client, plan, progress), f"restoring {plan.stack}"
+        client = call.client.with_consent(Consent(lambda _: None, accepted=accepted))
+        restored = await _follow(
+            call, socket, f"restoring {plan.stack}", partial(restore_stack, client, plan)
         )
-        while not running.done():
-            await until_first(running, timeout=PROGRESS_PERIOD)
-            await socket.send_json({"progress": asdict(progress)})
-        restored = running.result()
         outcome = {
             "text": wording.describe_outcome(plan, zone),
             "notes": list(map(str, restored.beyond_undo)),
@@ -152,16 +148,54 @@ def _group_refusing(risks: Sequence[Reason]) -> dict[str, list[str]]:
     }
 
 
-async def _carry_out(client: Client, plan: RestorePlan, progress: _Progress) -> Replaced:
-    try:
-        return await restore_stack(client, plan, progress.note)
-    except PyswarmError as error:  # the browser may have left
-        log.warning("restoring stack %s failed: %s", plan.stack, error)
-        raise
+async def copy(call: Call) -> web.StreamResponse:
+    """Like `restore`, for a temporary `copy` of the stack as it was `at` a time."""
+    async with call.socket() as socket:
+        zone, name, original = _read_zone(call), call.text("copy"), call.part("name")
+        request = CopyStackRequest(
+            stack=name,
+            original=original,
+            at=parse_time(call.text("at"), call.clock.now(), zone),
+            only=tuple(call.text("only").split()),
+            excluded=tuple(call.text("except").split()),
+            skips_scrub=bool(call.text("no-scrub")),
+        )
+        plan = await plan_copy(call.client, request)
+        goal = f"{name}, {copy_wording.describe_time(plan, zone)}"
+        details = list(copy_wording.describe_details(plan, request, zone))
+        await socket.send_json(
+            {"plan": {"goal": goal, "rows": [], "details": details, "warnings": [], "risks": {}}}
+        )
+        await anext(aiter(socket))
+        await _follow(call, socket, f"copying {original}", partial(copy_stack, call.client, request, plan))
+        advice = list(copy_wording.advise(plan, name))
+        await socket.send_json(
+            {"outcome": {"text": f"{name} is a copy of {original}", "notes": [], "advice": advice}}
+        )
+    return socket.response
+
+
+async def _follow[T](call: Call, socket: Socket, title: str, work: Callable[[OnEvent], Awaitable[T]]) -> T:
+    """Send the work's progress. It outlasts the connection: a closed tab must not leave it half done."""
+    progress = _Progress()
+
+    async def carry_out() -> T:
+        try:
+            return await work(progress.note)
+        except PyswarmError as error:  # the browser may have left
+            log.warning("%s failed: %s", title, error)
+            raise
+
+    running = call.request.app[RESTORES].start(carry_out(), title)
+    while not running.done():
+        await until_first(running, timeout=PROGRESS_PERIOD)
+        await socket.send_json({"progress": asdict(progress)})
+    return running.result()
 
 
 ROUTES = (
     Route("GET", "/api/removed-stacks", removed_stacks),
     Route("GET", "/api/stacks/{name}/restore-points", points),
     Route("GET", "/api/stacks/{name}/restore", restore, needs="operator"),
+    Route("GET", "/api/stacks/{name}/copy", copy, needs="operator"),
 )

@@ -10,7 +10,7 @@ import { addressList } from "./summary.js";
 
 const SHOWN_BRANCHES = 5;
 
-/** @typedef {{of: string, name: string, branch: string, created_at: number, expires_at: number, private: boolean}} Preview */
+/** @typedef {{of: string, name: string, branch: string, created_at: number, expires_at: number | null, private: boolean, is_copy: boolean}} Preview */
 /** @typedef {{id: string, level: string, state: string, running: number, desired: number, addresses: object[], preview: Preview}} Summary */
 
 /** @param {string} stack @returns {Summary[]} */
@@ -24,11 +24,11 @@ export const previewsOf = (stack) =>
 export const removePreview = ({ id, preview }) => confirmPlan(`Remove the preview ${preview.name}?`, "DELETE", `/api/stacks/${encodeURIComponent(id)}?only=preview`, { yes: "Remove", done: `Removing the preview ${preview.name}.` });
 
 /** @param {Preview} preview */
-const expiry = (preview) => `in ${formatDuration(preview.expires_at - cluster.now())}`;
+const expiry = (preview) => (preview.expires_at ? `in ${formatDuration(preview.expires_at - cluster.now())}` : "never");
 
 /** The sentence at the top of a preview's own page. @param {Preview} preview */
 export const previewText = (preview) =>
-  h("p", { class: "muted break", key: "preview" }, preview.private ? "A private preview of " : "A preview of ", h("a", { href: linkTo.stack(preview.of) }, preview.of), preview.branch && [", from the branch ", h("code", {}, preview.branch)], `. It expires ${expiry(preview)}.`);
+  h("p", { class: "muted break", key: "preview" }, preview.is_copy ? "A temporary copy of " : preview.private ? "A private preview of " : "A preview of ", h("a", { href: linkTo.stack(preview.of) }, preview.of), preview.branch && [", from the branch ", h("code", {}, preview.branch)], preview.expires_at ? `. It expires ${expiry(preview)}.` : ". It is kept.");
 
 /** @param {Summary} summary */
 function row(summary) {

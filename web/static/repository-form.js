@@ -9,7 +9,7 @@ import { read } from "./store.js";
 import { withSeen } from "./transport.js";
 import { VARIABLES_FIELD } from "./variables.js";
 
-const DEFAULTS = { url: "", ref: "", path: "", files: [], profiles: [], secret: "", follow: true, poll: 60, prune: false, privileged: false, previews: [] };
+const DEFAULTS = { url: "", ref: "", path: "", files: [], profiles: [], secret: "", follow: true, poll: 60, prune: false, privileged: false, previews: [], rehearse: false };
 
 function fieldsOf(settings) {
   const secrets = new Set([settings.secret, ...cluster.all("secret").map((secret) => secret.spec.name)].filter(Boolean));
@@ -25,6 +25,7 @@ function fieldsOf(settings) {
       { name: "profiles", label: "Profiles", value: settings.profiles.join(", ") },
       { name: "secret", label: "Existing secret with the credentials", value: settings.secret, options: [{ value: "", label: "None" }, ...secrets] },
       { name: "poll", label: "Time between checks", value: `${settings.poll}s`, required: true, hint: "Such as `30s`, `5m` or `1d`. With 0, only the webhook starts a check." },
+      { name: "rehearse", label: "Rehearse each commit on a temporary copy of the data", type: "checkbox", value: settings.rehearse },
       { name: "prune", label: "Remove services that are no longer in the file (prune)", type: "checkbox", value: settings.prune },
       ...(may("admin") || settings.privileged ? [{ name: "privileged", label: "Allow access to other stacks and to the nodes, such as bind mounts (administrators only)", type: "checkbox", value: settings.privileged }] : []),
     ].map((field) => ({ ...field, advanced: true })),

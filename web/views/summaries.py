@@ -26,6 +26,7 @@ def of_stack(stack: StackSummary) -> dict[str, Any]:
         "addresses": [asdict(address) for address in stack.addresses],
         "volumes": [asdict(volume) for volume in stack.volumes],
         "maintenance": stack.maintenance,
+        "closed": stack.closed,
         "problems": [
             asdict(problem)
             for problem in stack.problems

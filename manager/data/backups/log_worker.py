@@ -80,7 +80,7 @@ class LogWorker:
             volume = view.get(Volume, volume_id)
             return volume and (
                 volume,
-                log_states.find_server(view, volume),
+                None if volume.scrub else log_states.find_server(view, volume),
                 log_retention(volume, view.settings),
             )
 

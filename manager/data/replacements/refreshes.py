@@ -1,4 +1,4 @@
-"""The rules for a replacement that gives a stack a copy of another's data: who may ask, its risk, its jobs and its
+"""The rules for a replacement that gives a stack a copy of another's data: who may ask, its risks and its
 steps."""
 
 from collections.abc import Iterator
@@ -8,14 +8,15 @@ from manager.auth.rbac import Access
 from manager.core.planner import Transaction
 from manager.core.staged import Staged
 from manager.core.state import View
-from manager.services.schedules import set_paused
 from manager.tasks.slots import ServiceContext, create, group
 from pyswarm.errors import Invalid, NoSuchObject, PermissionDenied
-from pyswarm.objects import Reason, Service, Volume
+from pyswarm.identity.stack_names import stack_of
+from pyswarm.objects import Closure, DueScrub, Reason, Service, StackOrder, Volume
 from pyswarm.plumbing.grouping import group_by
 from pyswarm.rules.data.mounts import database_sources
 from pyswarm.rules.services.steps import find_steps
-from pyswarm.rules.tasks.states import is_job, live, of_service
+from pyswarm.rules.tasks.closure import describe_closure
+from pyswarm.rules.tasks.states import is_job, of_service
 from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.status.risks import RiskCode, new_risk
 
@@ -31,6 +32,7 @@ def authorize_refresh(view: View, access: Access, stack: str, source: str) -> No
                 f"{access.name} may not copy the data of stack {source} to stack {stack}: this requires the operator "
                 "role for both"
             )
+    access.authorize_data(source)
     if stack == source:
         raise Invalid(
             f"stack {stack} cannot be refreshed from itself: name another stack, or leave out --from"
@@ -38,17 +40,6 @@ def authorize_refresh(view: View, access: Access, stack: str, source: str) -> No
     for name in (stack, source):
         if not view.revisions(name):
             raise NoSuchObject("stack", name)
-
-
-def pause_jobs(tx: Transaction, stack: str) -> None:
-    """Pause the stack's schedules, and end the runs that have begun or wait to: they would act on the copied data."""
-    for service in list(tx.view.stack(stack).members(Service)):
-        if service.spec.cron is None or service.job_status is None:
-            continue
-        service = set_paused(tx, service, True)
-        if (job := service.job_status) and any(map(live, tx.view.tasks_of_service(service.id))):
-            ended = replace(job, timed_out=job.iteration, ended_iteration=job.iteration, ended_at=tx.now)
-            tx.put(replace(service, job_status=ended))
 
 
 def hold_for_migration(tx: Transaction, stack: str) -> None:
@@ -60,6 +51,14 @@ def hold_for_migration(tx: Transaction, stack: str) -> None:
                     service, data_replaced_at=tx.now, pre_deploy_job="", held_until=tx.now + DATABASE_WAIT
                 )
             )
+
+
+def describe_scrub(view: View, stack: str) -> DueScrub | None:
+    """Return the mark for the data that the stack gets from another, or None if it has no scrub."""
+    names = sorted(
+        s.spec.name for s in view.stack(stack).members(Service) if s.spec.scrub and not s.pending_delete
+    )
+    return DueScrub(services=tuple(names)) if names else None
 
 
 def list_steps(view: View, stack: str) -> list[Service]:
@@ -102,3 +101,18 @@ def find_refreshed_stacks(staged: Staged) -> Iterator[Reason]:
         names = ", ".join(sorted(display_name(volume) for _, volume in pairs))
         text = f"stack {stack}{serving} gets a copy of the data of {source} in place of its own in {names}"
         yield new_risk(RiskCode.DATA_REPLACED, text, stack=stack, source=source)
+
+
+def find_closed_stacks(staged: Staged) -> Iterator[Reason]:
+    """Warn if one volume's new data closes a stack that runs. A refresh says that in its plan."""
+    operations = (volume for _, volume in staged.changed(Volume) if volume and volume.operation)
+    stacks = {stack_of(v) for v in operations if not (v.replacement and v.replacement.source_stack)}
+    for before, record in staged.changed(StackOrder):
+        if (
+            record
+            and record.id in stacks
+            and record.copy.is_closed
+            and not (before and before.copy.is_closed)
+        ):
+            text = f"stack {record.id}: {describe_closure(record.id, Closure(original=record.copy.original))}"
+            yield new_risk(RiskCode.STACK_CLOSED, text.removesuffix("."), stack=record.id)

@@ -5,11 +5,13 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 
 from manager import query
+from manager.core.closing import close_as_copy
 from manager.core.planner import Transaction
 from manager.core.state import View
 from manager.data.replacements import deliveries
 from manager.data.replacements.basis import read_basis, require_unchanged
-from manager.data.replacements.refreshes import hold_for_migration, pause_jobs, repeat_steps
+from manager.data.replacements.partners import assign_owners
+from manager.data.replacements.refreshes import describe_scrub, hold_for_migration, repeat_steps
 from manager.data.replacements.states import (
     abandoned,
     is_intact,
@@ -36,6 +38,7 @@ from pyswarm.objects import DatabaseUpgrade, Replacement, Service, Volume, Volum
 from pyswarm.objects.anonymous_volumes import clean_path
 from pyswarm.plumbing.printable import plain
 from pyswarm.rules import validate
+from pyswarm.rules.stacks.previews import restricted_volume
 from pyswarm.rules.tasks.states import live, lost
 from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.rules.volumes.volume_state import is_committed
@@ -115,7 +118,7 @@ def _begin(tx: Transaction, subject: Subject, request: ReplacementRequest) -> li
     for name in created:
         _create_volume(tx, subject, name, request)
     volumes = [_find_volume(tx, subject, name, is_new=name in created) for name in names]
-    nodes = _choose_nodes(tx, subject, volumes)
+    nodes = _choose_nodes(tx, subject, volumes, created)
     service_id, stack = subject.key
     is_loan = bool(stack and request.node) and len(created) == len(names)
     used = [*names, *(request.basis.generations if request.basis else ())]
@@ -175,6 +178,8 @@ def _create_volume(tx: Transaction, subject: Subject, name: str, request: Replac
         origin = {key: text for key, text in request.labels.items() if key in (KEPT_SOURCE, KEPT_PATH)}
         labels |= {BACKUP_LABEL: "false", **origin}
     spec = VolumeSpec(name=name, labels=labels)
+    if tx.view.stack(subject.stack).preview:
+        spec = restricted_volume(spec)
     validate.volume(spec)
     tx.put(Volume(id=tx.view.new_id(), spec=spec, node_id=node and query.find(tx.view, "node", node).id))
 
@@ -190,13 +195,17 @@ def _find_volume(tx: Transaction, subject: Subject, name: str, *, is_new: bool) 
     return give_up_if_stuck(tx, volume)
 
 
-def _choose_nodes(tx: Transaction, subject: Subject, volumes: Sequence[Volume]) -> dict[str, str]:
+def _choose_nodes(
+    tx: Transaction, subject: Subject, volumes: Sequence[Volume], created: Sequence[str]
+) -> dict[str, str]:
     """A stack's volumes go where the services can run that they will have. A service's stay with their old data."""
     if subject.service:
         return {volume.spec.name: volume.node_id for volume in volumes}
     mark = len(tx.changes)
     subject.apply_definition()
-    nodes = choose_nodes(tx.view, volumes)
+    if subject.source_stack:
+        assign_owners(tx, subject.stack, subject.source_stack, created)
+    nodes = choose_nodes(tx.view, [tx.view.get(Volume, volume.id) or volume for volume in volumes])
     tx.undo(mark)
     return nodes
 
@@ -227,14 +236,18 @@ def _commit(
     """Change the specs now, while no task can start, so that each image only ever opens its own data."""
     if replacement.state != "open":
         raise Invalid(f"the replacement of {subject.name} cannot be committed before it is open")
-    replaced = [
-        v for v in volumes_of_replacement(tx.view, replacement.id) if v.spec.name not in replacement.created
-    ]
+    if replacement.source_stack:
+        assign_owners(tx, replacement.stack, replacement.source_stack, replacement.created)
+    # The undo of a refresh empties the volumes that it has created.
+    new = () if replacement.source_stack else replacement.created
+    replaced = [v for v in volumes_of_replacement(tx.view, replacement.id) if v.spec.name not in new]
     begin_replaced_point(tx.view, tx.put, replaced, plain(request.cause)[:_MAX_CAUSE], tx.now)
     if replacement.source_stack:
-        pause_jobs(tx, replacement.stack)
+        close_as_copy(tx, replacement.stack, replacement.source_stack)
         hold_for_migration(tx, replacement.stack)
+        replacement = replace(replacement, scrub=describe_scrub(tx.view, replacement.stack))
         replacement = replace(replacement, paused=(*replacement.paused, *repeat_steps(tx, replacement.stack)))
+    replacement = replace(replacement, is_in_copy=bool(tx.view.stack(subject.stack).copy_setting.original))
     mark = len(tx.changes)
     if subject.service:
         if bool(replacement.created) != bool(request.job) or (request.job and len(replacement.volumes) > 1):

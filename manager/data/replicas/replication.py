@@ -69,7 +69,7 @@ class ReplicationPlan:
 
 
 def _is_busy(view: View, group: Sequence[Volume]) -> bool:
-    return any(volume.move is not None or awaits_disk_check(view, volume) for volume in group)
+    return any(volume.move or volume.scrub or awaits_disk_check(view, volume) for volume in group)
 
 
 def snapshot_time(volume: Volume, node_id: str) -> float:

@@ -199,6 +199,8 @@ def request_backup(
     `take_over` and `new_repository` apply to all volumes that are backed up together."""
     if not destination_of(tx.view, volume):
         raise _no_backup(volume)
+    if volume.scrub:
+        raise Conflict(f"volume {volume.spec.name} is not backed up until its copied data is scrubbed")
     if new_repository and not volume.spec.own_destination:
         raise Conflict(
             f"volume {volume.spec.name} uses the cluster's repository: an administrator can create it again with "

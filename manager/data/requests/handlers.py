@@ -2,6 +2,7 @@
 
 from manager import query
 from manager.auth.rbac import Access
+from manager.core.closing import close_if_foreign, close_if_former
 from manager.core.planner import Transaction
 from manager.data.replacements import swaps
 from manager.data.requests import changes
@@ -10,6 +11,7 @@ from pyswarm.api import (
     UpdateRequest,
 )
 from pyswarm.errors import Invalid
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Volume
 from pyswarm.rules.backups.reference import BackupReference
 from pyswarm.rules.volumes.kept_data import is_kept
@@ -17,7 +19,9 @@ from pyswarm.rules.volumes.kept_data import is_kept
 
 def stage_update(tx: Transaction, volume: Volume, request: UpdateRequest, access: Access) -> Volume:
     if request.copy_to:
-        return copy_volume(tx, volume, request.copy_to, access.sees, only=request.only)
+        target = copy_volume(tx, volume, request.copy_to, access.sees, only=request.only)
+        _pass_data(tx, volume, target, access)
+        return target
     if request.back_up:
         return changes.request_backup(
             tx,
@@ -52,9 +56,20 @@ def _is_target(tx: Transaction, volume: Volume, node: str) -> bool:
     return bool(node) and volume.move is not None and query.find(tx.view, "node", node).id == volume.move.to
 
 
+def _pass_data(tx: Transaction, source: Volume | None, target: Volume, access: Access) -> None:
+    if source and stack_of(source) != stack_of(target):
+        access.authorize_data(stack_of(source))
+    elif source and is_kept(source):
+        close_if_former(tx, stack_of(target), source.kept_at)
+    close_if_foreign(tx, source, target)
+
+
 def _restore(tx: Transaction, volume: Volume, request: UpdateRequest, access: Access) -> Volume:
     if source := BackupReference.parse(request.snapshot).volume:
         access.authorize_backups(tx.view, source)
+        _pass_data(tx, tx.view.by_name(Volume, source), volume, access)
+    elif not volume.is_scratch:
+        close_if_former(tx, stack_of(volume), request.backup_time)
     return changes.restore_volume(
         tx,
         volume,

@@ -167,7 +167,7 @@ def _list_written(
     returning = {spec.name for spec in migrated} - {service.spec.name for service in services}
 
     def is_written(volume: Volume) -> bool:
-        if has_stand_in(volume, view.directories()):
+        if volume.scrub or has_stand_in(volume, view.directories()):
             return False
         if volume.is_unused:  # a service that is new, or was removed, finds its directory too
             is_covered = is_recorded(view.directories(), stack, volume.node_path)

@@ -24,7 +24,7 @@ def delete_volume(tx: Transaction, volume: Volume, *, for_good: bool = False) ->
     removal = RemovedVolume(name=volume.spec.name, volume_id=generation_of(volume).volume_id, at=tx.now)
     points: dict[str, Volume] = {}
     for node in [node for node in tx.view.nodes() if may_have_data(node, volume)]:
-        if for_good or is_kept(volume):
+        if for_good or volume.scrub or is_kept(volume):
             own = replace(removal, is_for_good=True)
         else:
             points[node.id] = _describe_point(tx.view, volume, node.id, tx.now)

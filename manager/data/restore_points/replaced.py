@@ -22,6 +22,7 @@ def begin_replaced_point(view: View, put: Put, volumes: Sequence[Volume], cause:
     """Record the code that belongs to the data which these volumes' moves replace. Call it before that code changes.
 
     While the restore point is pending, its volumes' times are those by which their kept data is found."""
+    volumes = [volume for volume in volumes if not volume.scrub]  # an undo passes over such data
     for stack in sorted({stack_of(volume) for volume in volumes}):
         entries = [describe_volume(v, v.move.since) for v in volumes if v.move and stack_of(v) == stack]
         if stack and view.revisions(stack):

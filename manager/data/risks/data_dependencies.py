@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from manager.core.factory import ObjectFactory
 from manager.core.sealed import unpack
 from manager.core.state import View
+from manager.secrets.release_values import read_secret_variables, read_variables
 from pyswarm.api import StackSources
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.identity.stack_names import stack_of
@@ -30,6 +31,7 @@ _SERVER_VARIABLE = re.compile(r"POSTGRES|PG|SQL|MARIA|MONGO|REDIS|VALKEY|DB|DATA
 _DATABASE_PASSWORD = re.compile(
     r"(^|_)(DB|DATABASE|POSTGRES|PG|MYSQL|MARIA|MONGO|REDIS)\w*PASS", re.IGNORECASE
 )
+_OUTSIDE_LOGIN = re.compile(r"(^|_)(API|SMTP|E?MAIL|STRIPE|AWS|S3|OAUTH|CLIENT|WEBHOOK)_", re.IGNORECASE)
 _PASSWORD = re.compile(r"PASS|PWD|SECRET|SALT|(^|_)(KEY|PW)($|_)", re.IGNORECASE)
 
 
@@ -62,10 +64,8 @@ def find_dependencies(
     if (live := current(history)) is None:
         return None
     files = files_revision(history) or live
-    services, sources = (
-        unpack(factory, live.content).services,
-        unpack(factory, files.content).sources or StackSources(),
-    )
+    services, content = unpack(factory, live.content).services, unpack(factory, files.content)
+    sources = content.sources or StackSources()
 
     def read_file(id: str) -> str:
         file = view.get(Secret, id) or view.get(Config, id)
@@ -80,9 +80,9 @@ def find_dependencies(
         return "\0".join((*env, *(container.command or ()), *(container.args or ()), *texts))
 
     inputs, volumes = [(spec, read_inputs(spec)) for spec in services], view.stack(stack).members(Volume)
-    secrets = {name: read_file(id) for name, id in sources.secret_variables.items()}
+    secrets = read_secret_variables(view, factory, content)
     passwords: dict[str, Password] = {}
-    for name, value in sorted({**sources.variables, **secrets}.items()):
+    for name, value in sorted({**read_variables(content), **secrets}.items()):
         is_generated = name in (*sources.recipe_variables, *sources.generated_variables)
         if value and (is_generated or name in secrets or _PASSWORD.search(name)):
             users = [spec for spec, text in inputs if value in text]
@@ -143,32 +143,36 @@ def _mounts(factory: ObjectFactory, revision: StackRevision, volume: Volume) -> 
 
 
 def _may_depend_on(volumes: Sequence[Volume], name: str, password: Password) -> bool:
+    is_key = password.is_generated or bool(_ENCRYPTION_KEY.search(name))
+    if _OUTSIDE_LOGIN.search(name) and not is_key:
+        return False  # no data needs it, and a copy must not be advised to take it
     if not password.volumes:  # an application without a volume may encrypt its rows in any database
-        return password.is_generated and not password.is_login
+        return is_key and not password.is_login
     if _DATABASE_PASSWORD.search(name) and not password.may_have_database:
         return False  # its database is outside the stack
     return any(volume in volumes for volume in password.volumes)
 
 
 def restore_warnings(
-    volumes: Sequence[Volume], then: Dependencies | None, now: Dependencies, stored: Mapping[str, str]
+    volumes: Sequence[Volume], then: Dependencies | None, now: Dependencies, passable: Mapping[str, str]
 ) -> Iterator[Reason]:
     """Yield the differences between the running release and the one that wrote the volumes' new data.
 
-    `then` is None if that release is unknown, or hidden from the user. `stored` has the variables of its stack."""
+    `then` is None if that release is unknown, or hidden from the user. `passable` has its stack's values now."""
     names = ", ".join(map(display_name, volumes))
     subject = f"the new data of {names}"
     for name, password in now.passwords.items():
         old = then.passwords.get(name) if then else None
         if not _may_depend_on(volumes, name, password) or (old and old.value == password.value):
             continue
-        text = (
-            f"{subject} {'was' if old else 'may have been'} written with another value of {name}. If it needs that "
-            f"value, store it with `pyswarm stack env set {now.stack} --stdin {name}`, and deploy"
-        )
-        if then and old and stored.get(name) == old.value:
-            text += f". `pyswarm stack env ls {then.stack} --reveal` shows it"
-        elif then and old:
-            export = f"pyswarm stack export {then.stack} {then.revision} --secrets -o DIR"
-            text += f". An administrator finds it in DIR/variables.sh after `{export}`"
+        verb = "was" if old else "may have been"
+        text = f"{subject} {verb} written with another value of {name}. If it needs that value, "
+        command = f"pyswarm stack env set {now.stack}"
+        if then and old and then.stack != now.stack and passable.get(name) == old.value:
+            text += f"pass it on with `{command} --from {then.stack} {name}`, and deploy"
+        else:
+            text += f"store it with `{command} --stdin {name}`, and deploy"
+            if then and old:
+                export = f"pyswarm stack export {then.stack} {then.revision} --secrets -o DIR"
+                text += f". An administrator finds it among the files of `{export}`"
         yield new_risk(RiskCode.DATA_HAS_OTHER_PASSWORD, text, variable=name, volumes=names)

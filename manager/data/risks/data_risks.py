@@ -1,4 +1,4 @@
-"""Finds the changes that discard or hide a service's data, or let another stack write to it."""
+"""Finds the changes that discard or hide a service's data."""
 
 from collections.abc import Iterable, Iterator
 
@@ -6,18 +6,18 @@ from manager.core.staged import Staged, list_created_services, list_drained, lis
 from manager.core.state import View
 from manager.data.volumes.users import users
 from manager.mounts.mount_contents import find_contents
-from pyswarm.identity.mentions import mention, mention_stack
-from pyswarm.identity.stack_names import read_stack_label, stack_of
+from pyswarm.identity.mentions import mention
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.identity.workloads import SWARM, workload_of
 from pyswarm.objects import Reason, Service, Task, Volume
 from pyswarm.objects.anonymous_volumes import DISCARD_LABEL, clean_path, unwritten_paths
-from pyswarm.rules.data.mounts import is_lasting_database, written_sources
+from pyswarm.rules.data.mounts import is_lasting_database
 from pyswarm.rules.tasks.node_paths import bound_device
 from pyswarm.rules.tasks.states import is_job, live
 from pyswarm.rules.tasks.up_to_date import Matcher
 from pyswarm.rules.volumes.generations import has_data
 from pyswarm.rules.volumes.volume_titles import describe_volume
-from pyswarm.specs import ServiceSpec, VolumeSpec
+from pyswarm.specs import VolumeSpec
 from pyswarm.status.phrases import phrase
 from pyswarm.status.risks import RiskCode, new_risk
 
@@ -85,61 +85,6 @@ def _list_stopped_for_volumes(staged: Staged) -> Iterator[Task]:
             *(task for id in paused for task in view.tasks_of_service(id)),
         )
         yield from (task for task in map(staged.tx.original, tasks) if isinstance(task, Task))
-
-
-def find_foreign_volumes(staged: Staged) -> Iterator[Reason]:
-    """Find the volumes that a stack declares as its own and begins to write to, although they are another stack's."""
-    for _, service in staged.changed(Service):
-        if service is None or service.pending_delete or not (stack := stack_of(service)):
-            continue
-        for name in sorted(_list_claimed_volumes(service.spec)):
-            volume = staged.view.by_name(Volume, name)
-            if volume is None or _wrote_before(staged, stack, name):
-                continue
-            if (owner := _find_other_owner(staged.view, volume, stack)) is None:
-                continue
-            text = phrase(
-                "stack {} would write to volume {}, which has the data of stack {}. To give it its own volume, "
-                "remove the volume's `name` from the file. To share the data or take it over, declare it with "
-                "`external: true`",
-                stack,
-                name,
-                mention(owner, stack_of(owner)),
-            )
-            subject = {"stack": mention_stack(stack), "volume": mention(service, name)}
-            yield new_risk(RiskCode.FOREIGN_VOLUME_WRITTEN, text, **subject)
-
-
-def _find_other_owner(view: View, volume: Volume, stack: str) -> Service | Volume | None:
-    """Return another stack's service that writes to the volume, or else the volume if another stack has created it.
-
-    A stack that has created a volume does not lose it to those that use it as `external`."""
-    name, is_creator = volume.spec.name, stack_of(volume) == stack
-    for other in view.services_with_volume(name):
-        written = _list_claimed_volumes(other.spec) if is_creator else written_sources(other.spec)
-        if stack_of(other) not in ("", stack) and not other.pending_delete and name in written:
-            return other
-    return None if is_creator or not stack_of(volume) else volume
-
-
-def _list_claimed_volumes(spec: ServiceSpec) -> set[str]:
-    """Return the named volumes that a stack's service writes to, unless they are `external`. As with Docker's client,
-    only the other mounts have the stack's label."""
-    return {
-        mount.source
-        for mount in spec.task.container.mounts
-        if mount.source and not mount.read_only and read_stack_label(mount.volume_labels) == stack_of(spec)
-    }
-
-
-def _wrote_before(staged: Staged, stack: str, name: str) -> bool:
-    originals = map(staged.tx.original, staged.view.stack(stack).members(Service))
-    return any(
-        mount.source == name and not mount.read_only
-        for service in originals
-        if isinstance(service, Service)
-        for mount in service.spec.task.container.mounts
-    )
 
 
 def find_hidden_data(staged: Staged) -> Iterator[Reason]:

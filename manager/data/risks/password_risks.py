@@ -3,7 +3,6 @@
 from collections.abc import Callable, Iterator
 
 from manager.core.factory import ObjectFactory
-from manager.core.sealed import inputs_of
 from manager.core.staged import Staged
 from manager.core.state import View
 from manager.data.risks.data_dependencies import (
@@ -12,6 +11,8 @@ from manager.data.risks.data_dependencies import (
     restore_warnings,
 )
 from manager.data.risks.operation_risks import ArrivingData, find_arriving_data
+from manager.secrets.release_values import read_passable
+from pyswarm.api import RefreshPlan
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Reason, Volume
 
@@ -31,5 +32,24 @@ def compare_with_release(
     source, then = view.by_name(Volume, data.source), None
     if source and operates(stack_of(source)):  # another team's volume counts as missing
         then = find_writer(view, factory, source, data.written_at)
-    stored = inputs_of(view, factory, then.stack).variables if then else {}
-    yield from restore_warnings(data.volumes, then, now, stored)
+    passable = read_passable(view, factory, then.stack, with_secrets=True) if then else {}
+    yield from restore_warnings(data.volumes, then, now, passable)
+
+
+def warn_about_keys(view: View, factory: ObjectFactory, plan: RefreshPlan) -> tuple[str, ...]:
+    """Return a warning for each variable whose value in the source the copied data may need."""
+    now = find_dependencies(view, factory, plan.stack)
+    logins = {name for name, password in now.passwords.items() if password.is_login} if now else set[str]()
+    warnings: dict[str, str] = {}
+    for pair in plan.volumes:
+        volume = view.by_name(Volume, pair.name)
+        if volume is None:
+            continue  # an anonymous volume that the refresh creates
+        data = ArrivingData([volume], pair.source.name, None if pair.is_live else pair.source.at)
+        for risk in compare_with_release(
+            view, factory, data, lambda _: True
+        ):  # the user operates both stacks
+            name = risk.argument("variable")
+            if not (pair.database and name in logins):  # a loaded dump leaves the server its own accounts
+                warnings.setdefault(name, risk.text)
+    return tuple(warnings.values())

@@ -14,7 +14,13 @@ from manager.core.state import Changed, View
 from manager.data.transfers.locks import Holder, Locks, Waiting
 from manager.data.transfers.transfer import ask_node
 from manager.data.volumes.users import about_work
-from manager.mounts.volume_generations import is_superseded, kept_volume, time_of_data, with_kept_data
+from manager.mounts.volume_generations import (
+    is_superseded,
+    is_swapping,
+    kept_volume,
+    time_of_data,
+    with_kept_data,
+)
 from pyswarm.api.node_commands import SettleVolumes
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
 from pyswarm.objects import Cluster, Generation, Node, NodeState, Reason, Volume
@@ -171,6 +177,8 @@ def record_kept(tx: Transaction, volume: Volume, name: str, node_id: str) -> Non
     if (kept := tx.view.by_name(Volume, name)) is None:  # the node may have reported it first
         cause = "replaced" if is_superseded(volume, node_id) else "failover"
         kept = kept_volume(tx.view.new_id(), volume, name, node_id, cause)
+        if volume.scrub and node_id == volume.node_id and is_swapping(volume):
+            kept = replace(kept, is_scratch=True)  # it is deleted, so that no restore brings it back
         tx.put(
             replace(
                 kept, kept_at=time_of_data(volume, node_id) or tx.now, expires_at=tx.now + lifetime(cause)

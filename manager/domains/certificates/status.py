@@ -22,6 +22,7 @@ from pyswarm.objects import Certificate, DnsName, ProxyReport, Reason, RouteTraf
 from pyswarm.rules.domains.descriptions import utc
 from pyswarm.rules.domains.syntax import HTTP_PORT, HTTPS_PORT, UI_SERVICE_ID
 from pyswarm.rules.tasks import startup
+from pyswarm.rules.tasks.closure import guarded_original
 from pyswarm.rules.tasks.serving import find_outage
 from pyswarm.specs import Route
 from pyswarm.status.codes import Code
@@ -163,7 +164,10 @@ def _domain(view: View, service: Service, route: Route, proxies: _Proxies, now: 
         findings.insert(0, finding)
     serving = previous or service
     served = next((old for old in serving.outgoing_routes if old.address == route.address), route)
-    if admitted := served_route(view, serving, served).sign_in:
+    admitted = served_route(view, serving, served).sign_in
+    if guarded_original(serving.closure):
+        admitted = admitted[:1]  # the role. Without a way to sign in it admits nobody, which is no fault
+    elif admitted:
         findings += ui_domain.sign_in_findings(view)
     if service.id == UI_SERVICE_ID:
         tasks = len(ui_domain.targets(view))

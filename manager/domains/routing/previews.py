@@ -1,11 +1,11 @@
-"""Applies a preview's current settings to its routes, and a successor's guards to an outgoing route. No spec holds
-the result, so no branch can change it. Does no I/O."""
+"""Applies a preview's settings and a closed stack's guard to its routes, and a successor's guards to an outgoing route.
+No spec holds the result, so no branch can change it. Does no I/O."""
 
 from dataclasses import replace
 
 from manager.core.state import View
 from pyswarm.identity.stack_names import member_key, member_name, stack_of
-from pyswarm.objects import Preview, PreviewSettings, Secret, Service
+from pyswarm.objects import Preview, PreviewSettings, Secret, Service, User
 from pyswarm.rules.domains.exposure import (
     Specs,
     add_guards,
@@ -14,8 +14,10 @@ from pyswarm.rules.domains.exposure import (
     narrow_allowed,
     narrow_sign_in,
 )
-from pyswarm.specs import SIGN_IN_GUARD, Route, ServiceSpec
+from pyswarm.rules.tasks.closure import guarded_original
+from pyswarm.specs import EVERYONE, GROUP_PREFIX, SIGN_IN_GUARD, Route, ServiceSpec
 
+ROLE_PREFIX = "role:"
 _ROBOTS = "X-Robots-Tag"
 
 
@@ -31,11 +33,25 @@ def served_route(view: View, service: Service, route: Route) -> Route:
         for successor in view.services_at_address(route.address):
             for incoming in (r for r in successor.spec.domains if r.address == route.address):
                 route = add_guards(route, incoming)
-    preview = view.stack(stack_of(service)).preview if service.preview_of else None
-    if preview is None:
-        return route
-    related = (*view.stack(preview.of).members(Service), *view.stack(preview.stack).members(Service))
-    return guard_preview(view, preview, {s.spec.name: s.spec for s in related}, service.spec.name, route)
+    if preview := view.stack(stack_of(service)).preview if service.preview_of else None:
+        related = (*view.stack(preview.of).members(Service), *view.stack(preview.stack).members(Service))
+        route = guard_preview(view, preview, {s.spec.name: s.spec for s in related}, service.spec.name, route)
+    original = guarded_original(service.closure)
+    return _guard_closed(view, original, route) if original and not route.redirect else route
+
+
+def _guard_closed(view: View, original: str, route: Route) -> Route:
+    """Admit only the users who may see the original, and whom the route admits anyway."""
+
+    def is_listed(user: User) -> bool:
+        groups = (GROUP_PREFIX + group for group in (user.sso.groups if user.sso else ()))
+        entries = (EVERYONE, user.name, *groups)
+        return not route.sign_in or not set(route.sign_in).isdisjoint(entries)
+
+    users = view.cluster.users if view.cluster else ()
+    names = [u.name for u in users if is_listed(u) and any(g.covers("viewer", original) for g in u.grants)]
+    # The first entry matches no user. It keeps the route private if there is none.
+    return replace(route, open_paths=()).with_sign_in([f"{ROLE_PREFIX}{original}", *names])
 
 
 def guard_preview(view: View, preview: Preview, specs: Specs, name: str, route: Route) -> Route:

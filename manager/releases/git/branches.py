@@ -41,7 +41,7 @@ def synchronize(
             previews.remove(tx, preview)
     record = previews.record_of(tx.view, source.id)
     known = {branch.name: branch for branch in record.branches if commits.get(branch.name) == branch.commit}
-    running = {preview.name for preview in record.active}
+    running = {preview.name for preview in record.active if not preview.is_copy}
     pushed = [
         IdleBranch(name=name, commit=commits[name], waiting=True) for name in commits if name not in known
     ]
@@ -62,7 +62,9 @@ def synchronize(
     return [
         preview.stack
         for preview in record.active
-        if preview.name in commits and _request(tx, source, preview, commits[preview.name])
+        if preview.name in commits
+        and not preview.is_copy
+        and _request(tx, source, preview, commits[preview.name])
     ]
 
 
@@ -79,6 +81,7 @@ def _request(tx: Transaction, source: GitSource, preview: Preview, commit: str) 
             poll=0.0,
             privileged=False,
             previews=(),
+            rehearse=False,
         ),
         author=source.author,
         author_id=source.author_id,

@@ -45,7 +45,8 @@ log = logging.getLogger(__name__)
 
 MAX_CHECKS, MAX_DEPLOYS = 8, 2
 """The maximum numbers of concurrent polls, and of concurrent fetches and builds."""
-JOB_TIMEOUT = 3600.0
+JOB_TIMEOUT, REHEARSAL_TIMEOUT = 3600.0, 4 * 3600.0
+"""Seconds for a commit's builds, and for those together with its rehearsal."""
 RETRY_DELAY, QUICK_RETRIES, SLOW_RETRY = 2.0, 3, 60.0
 """A failed check is retried `QUICK_RETRIES` times, with a delay that grows by `RETRY_DELAY` seconds each time. Then its
 error is stored for users to see, and it is retried at the poll interval, or every `SLOW_RETRY` seconds if polling is
@@ -389,18 +390,19 @@ class GitFollower:
         )
         environment = {**os.environ, "TMPDIR": str(checkout.parent), "XDG_CACHE_HOME": str(checkout.parent)}
         command = (sys.executable, "-m", "deployer.git_job")
+        rehearses = source.settings.rehearse and plan is None
+        limit = REHEARSAL_TIMEOUT if rehearses else JOB_TIMEOUT
         try:
             done = await child_process.run(
                 command,
                 input=to_bytes(job),
                 environment=environment,
-                timeout=JOB_TIMEOUT,
+                timeout=limit,
                 on_stderr=pending.log.write,
             )
         except TimeoutError:
-            return GitJobResult(
-                outcome="broken", error=f"its builds took longer than {JOB_TIMEOUT / 60:g} minutes"
-            )
+            work = "builds and rehearsal" if rehearses else "builds"
+            return GitJobResult(outcome="broken", error=f"its {work} took longer than {limit / 60:g} minutes")
         if done.code:
             return GitJobResult(
                 error=done.errors[-MAX_ERROR // 2 :] or f"its process ended with code {done.code}"

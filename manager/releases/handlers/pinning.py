@@ -130,7 +130,7 @@ class ImagePinning:
         services, kept_builds = request.services, list[Reason]()
         if request.unbuilt_images and await self._may_look_up(peer, services):
             services, kept_builds = await keep_running_builds(self.controller, self.images, request)
-        services = [marked_as_built(spec, request.built_images) for spec in services]
+        services = [marked_as_built(_as_rehearsed(spec, request), request.built_images) for spec in services]
         if request.resolve_image == "always":
             is_automatic = await self.controller.read(partial(_asks_for_no_image, request))
             try:
@@ -141,7 +141,7 @@ class ImagePinning:
                 # A deploy from git lacks the flags that the advice names. It is retried if its image is missing.
                 refusal = ManifestUnknown if isinstance(error, ImageMissing) else Invalid
                 raise refusal(error.problem) from None
-            if await self.controller.read(partial(_find_source, request)):
+            if not request.rehearsed_images and await self.controller.read(partial(_find_source, request)):
                 specs, held_back = await self._hold_back(request, specs)
                 warnings += held_back
             for index, spec in enumerate(specs):
@@ -185,6 +185,10 @@ class ImagePinning:
                 # `stack git deploy` would not help a preview, since all its deploys count as automatic.
                 warnings.append(mention_newer_image(spec, None if request.preview else request.stack))
         return specs, [reason(Code.ERROR, detail=text) for text in dict.fromkeys(warnings)]
+
+
+def _as_rehearsed(spec: ServiceSpec, request: DeployRequest) -> ServiceSpec:
+    return with_container(spec, image=request.rehearsed_images.get(spec.name, image_of(spec)))
 
 
 def _choose_for_commit(

@@ -99,6 +99,11 @@ def access_for(view: View, access: Access, request: DeployRequest) -> Access:
         return access
     access.authorize_stack(view, DeployRequest(stack=request.stack))
     isolation.refuse_if_removed(preview)
+    if preview.is_copy:
+        raise Invalid(
+            f"stack {request.stack} is a temporary copy of {preview.of}: choose another name, or remove it with "
+            f"`pyswarm stack rm {request.stack}`"
+        )
     if request.preview is None:
         raise Invalid(
             f"stack {request.stack} is a preview of {preview.of}: deploy it with `--preview {preview.name}`"

@@ -31,7 +31,9 @@ class ReleaseLogService:
         stack = request.stack
 
         def read_history(view: View) -> list[StackRevision]:
-            access_of(view, peer, self.clock.now()).authorize_stack(view, DeployRequest(stack=stack))
+            access = access_of(view, peer, self.clock.now())
+            access.authorize_stack(view, DeployRequest(stack=stack))
+            access.authorize_data(stack)
             return with_broken_commits(stack, view.revisions(stack), list(view.all(GitSource)))
 
         history = await self.controller.read_latest(read_history)

@@ -7,10 +7,9 @@ from functools import partial
 
 from manager.core.controller import Controller
 from manager.core.state import View
-from manager.images.lookup import Images
+from manager.images.lookup import Images, find_stacks_running
 from manager.releases.contents import services_of
 from pyswarm.api import DeployRequest
-from pyswarm.identity.stack_names import stack_of
 from pyswarm.images.references import tagged
 from pyswarm.objects import Reason
 from pyswarm.specs import ServiceSpec, with_images
@@ -31,7 +30,9 @@ async def keep_running_builds(
             continue
         build = await images.find_deploys_build(name, users[0], request.resolve_image)
         # A build that runs elsewhere was not left behind: it may be on its way from staging to production.
-        if build is None or await controller.read(partial(_runs_elsewhere, request.stack, build["pinned"])):
+        if build is None or await controller.read(partial(find_stacks_running, build["pinned"])) - {
+            request.stack
+        }:
             continue
         kept.append(name)
         if registry_failure := build.get("warning"):
@@ -56,11 +57,6 @@ def _find_pins(stack: str, name: str, view: View) -> dict[str, str]:
         for image in service.spec.task.container.images
         if image.startswith(f"{name}@")
     }
-
-
-def _runs_elsewhere(stack: str, image: str, view: View) -> bool:
-    users = (service for service in view.services() if service.spec.task.container.image == image)
-    return any(stack_of(service) != stack for service in users)
 
 
 def _with_running_pins(view: View, stack: str, spec: ServiceSpec, names: Sequence[str]) -> ServiceSpec:

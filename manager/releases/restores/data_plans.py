@@ -57,20 +57,20 @@ def plan_data(
     # The undone restore or deploy may have changed a volume that only its own code used.
     if goal.point and goal.point.kind != "backup" and not goal.point.is_removal:
         used |= {entry.name: own[entry.name] for entry in goal.point.volumes if entry.name in own}
-    only = tuple(own) if takes_all else _resolve_names(stack, request.only, own)
+    only = tuple(own) if takes_all else resolve_names(stack, request.only, own)
     directories = [
         volume
         for volume in used.values()
         if volume.node_path and is_admin and _can_replace_directory(view, volume, goal, only)
     ]
     restorable = [v for v in used.values() if v in directories or (is_on_one_node(v) and not v.node_path)]
-    candidates = [_describe_candidate(view, volume, used) for volume in restorable]
+    candidates = [_describe_candidate(view, goal, volume, used) for volume in restorable]
     found = (
         content for service in contents.services_of(view, stack) for content in contents_of_service(service)
     )
     databases = {content.source for content in found if holds_database([content])}
     binds = [bind.name for bind in list_binds(view, stack) if not _is_within_any(bind.name, directories)]
-    request = replace(request, only=only, excluded=_resolve_names(stack, request.excluded, own))
+    request = replace(request, only=only, excluded=resolve_names(stack, request.excluded, own))
     choice = choose_data(past, goal, candidates, request, has_other_database=not databases.isdisjoint(binds))
 
     volumes = {name: volume for name, volume in own.items() if name in choice.replaced}
@@ -115,7 +115,7 @@ def _is_within_any(path: str, directories: Iterable[Volume]) -> bool:
     return any(is_within(path, directory.node_path) for directory in directories)
 
 
-def _resolve_names(stack: str, names: Iterable[str], own: Mapping[str, Volume]) -> tuple[str, ...]:
+def resolve_names(stack: str, names: Iterable[str], own: Mapping[str, Volume]) -> tuple[str, ...]:
     """Return the full names of the volumes that a user has named. Raises NotFound."""
     resolved: list[str] = []
     for name in names:
@@ -150,7 +150,7 @@ def _holds_live_data(volume: Volume) -> bool:
     return not volume.is_scratch and KEPT_OF not in volume.spec.labels
 
 
-def _describe_candidate(view: View, volume: Volume, used: Mapping[str, Volume]) -> Candidate:
+def _describe_candidate(view: View, goal: Goal, volume: Volume, used: Mapping[str, Volume]) -> Candidate:
     # An image that has an app beside its database may write uploads too, which must not go back to the base copy.
     writers = {service.id for service in list_writers(view, volume) if server_of(service.spec.task)}
     # The volumes of another replica have another server.
@@ -165,11 +165,13 @@ def _describe_candidate(view: View, volume: Volume, used: Mapping[str, Volume]) 
     began_at = max((volume.meta.created_at, *(volume.replaced_at if origin == "empty" else ())))
     # A database that has opted out of backups is a cache, whose entries refer to nothing that must exist.
     counts = exclusion(volume) != "opted-out"
+    # Unscrubbed files must not stay beside restored ones. An undo keeps none anyway, but may have to empty them.
+    is_worthless = volume.scrub is not None and not goal.is_undo
     return Candidate(
         name=volume.spec.name,
         has_database=counts and has_database(volume),
         contents=volume.contents if counts else (),
-        has_data=view.is_ready(volume.node_id) and not is_data_missing(view, volume),
+        has_data=view.is_ready(volume.node_id) and not (is_worthless or is_data_missing(view, volume)),
         replaced_at=volume.replaced_at,
         began_at=0.0 if origin in ("restore", "copy") else began_at,
         companions=companions,

@@ -5,6 +5,7 @@ This is a rollback whose target may have left the history, so it also brings bac
 from dataclasses import replace
 
 from manager.auth.rbac import Access
+from manager.core import closing
 from manager.core.factory import ObjectFactory
 from manager.core.planner import Transaction
 from manager.core.sealed import unpack
@@ -54,6 +55,8 @@ def restore(tx: Transaction, factory: ObjectFactory, code: RestoredCode, access:
             return_per_node_data(tx, stack, name, removal.at)
     adopt_restore_points(tx, stack, definition.removed_at)
     response = rollbacks.restore(tx, factory, definition.revision, code, access)
+    if definition.removed_at:
+        closing.return_former_setting(tx, stack)
     return pause_after_rollback(tx, stack, response) if undoes_release else response
 
 

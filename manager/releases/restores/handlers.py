@@ -131,6 +131,8 @@ class RestoreService:
             raise NoSuchObject("volume", request.volume)
         if not access.everything:
             directories.refuse(access.name, [request.volume, request.scratch])
+        if stack_of(scratch) != request.code.stack:
+            access.authorize_data(request.code.stack)
         if volume.replacement and request.volume in volume.replacement.created:
             # Only its definition still has a removed volume's own destination, and the secret for that.
             restores.restore(tx, self.factory, request.code, access)

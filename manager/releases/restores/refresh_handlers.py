@@ -5,6 +5,7 @@ from contextlib import aclosing
 from dataclasses import dataclass, replace
 from functools import partial
 
+from manager.auth import directories
 from manager.auth.permissions import Permissions
 from manager.auth.rbac import Access
 from manager.core.broker import LogBroker
@@ -16,10 +17,13 @@ from manager.core.writes import dry_run, when_free
 from manager.data.backups.catalog import RestorePointCatalog
 from manager.data.replacements.refreshes import authorize_refresh
 from manager.data.replicas.group_transfer import send_group
+from manager.data.risks.password_risks import warn_about_keys
+from manager.data.transfers.directories import attach_directories
 from manager.data.transfers.stored_data import require_data
 from manager.data.transfers.transfer import Copy, ask_node
 from manager.releases.restores.handlers import find_scratch, follow_filling
 from manager.releases.restores.refresh_plans import plan_refresh
+from manager.releases.restores.refresh_room import require_room
 from manager.releases.restores.restore_plans import plan_restore
 from pyswarm.api import (
     CopyVolumesRequest,
@@ -65,13 +69,22 @@ class RefreshService:
         await self.controller.read_latest(
             lambda view: authorize_refresh(view, self.permissions.access(view, peer), stack, source)
         )
-        if not request.at:
-            return await self.controller.read(lambda view: plan_refresh(view, stack, source, None))
-        listing = await self.catalog.restore_points(RestorePointsRequest(stack=source), peer)
-        choose = partial(dry_run, partial(self._choose_past, request, listing, peer))
-        past = await when_free(self.controller, self.clock, choose)
-        plan = await self.controller.read(lambda view: plan_refresh(view, stack, source, past))
-        return replace(plan, warnings=listing.warnings)
+        past, warnings = None, ()
+        if request.at:
+            listing = await self.catalog.restore_points(RestorePointsRequest(stack=source), peer)
+            choose = partial(dry_run, partial(self._choose_past, request, listing, peer))
+            past, warnings = await when_free(self.controller, self.clock, choose), listing.warnings
+
+        def match(view: View) -> RefreshPlan:
+            is_admin = self.permissions.access(view, peer).everything
+            plan = plan_refresh(
+                view, stack, source, past, only=request.only, excluded=request.excluded, is_admin=is_admin
+            )
+            return replace(plan, warnings=tuple(warn_about_keys(view, self.factory, plan)))
+
+        plan = await self.controller.read(match)
+        unchecked = await require_room(self.controller, self.broker, plan)
+        return replace(plan, warnings=(*plan.warnings, *warnings, *unchecked))
 
     def _choose_past(
         self, request: PlanRefreshRequest, listing: RestorePointsResponse, peer: Peer, tx: Transaction
@@ -99,6 +112,9 @@ class RefreshService:
 
     async def _copy_together(self, batch: Sequence[_Pair]) -> None:
         sources, node_id = [pair.source for pair in batch], batch[0].source.node_id
+        cluster = await self.controller.read(lambda view: view.settings)
+        for refusal in (await attach_directories(self.broker, cluster, sources)).values():
+            raise refusal
         await require_data(self.broker, await self.controller.read(lambda view: view.node(node_id)), sources)
         copies = [
             Copy(
@@ -115,4 +131,9 @@ def _find_pair(view: View, access: Access, source_name: str, scratch_name: str) 
     source = view.by_name(Volume, source_name)
     if source is None or not source.node_id or not access.may("operator", stack_of(source)):
         raise NoSuchObject("volume", source_name)
-    return _Pair(source, find_scratch(view, access, scratch_name))
+    if not access.everything:
+        directories.refuse(access.name, [source_name, scratch_name])
+    scratch = find_scratch(view, access, scratch_name)
+    if stack_of(scratch) != stack_of(source):
+        access.authorize_data(stack_of(source))
+    return _Pair(source, scratch)

@@ -4,9 +4,7 @@ Late starts follow Kubernetes' CronJob. Of all missed runs only the latest is ca
 than `starting_deadline`. With `concurrency: forbid`, a run that is due waits until the previous run has finished, and
 is skipped if that takes longer than `starting_deadline`. If the previous run has failed and is only waiting for a
 retry, it is abandoned and the new run starts. A run on a node that is down may still be working, so it is waited for
-too, but only for `LOST_RUN_WAIT`.
-
-In a rehearsal, every schedule is paused, because the original cluster may still run the same jobs."""
+too, but only for `LOST_RUN_WAIT`."""
 
 from collections.abc import Collection, Iterable
 from dataclasses import replace
@@ -14,8 +12,7 @@ from dataclasses import replace
 from manager.core.state import Changed, Key, Plan, View
 from manager.tasks.jobs_state import only_retrying
 from pyswarm.errors import Invalid
-from pyswarm.objects import Cluster, JobStatus, Node, Reason, Service, Task
-from pyswarm.rules.backups.rehearsal import is_rehearsal
+from pyswarm.objects import JobStatus, Node, Reason, Service, Task
 from pyswarm.rules.domains.descriptions import utc
 from pyswarm.rules.services.jobs import is_active, may_still_work, schedule_start
 from pyswarm.rules.services.schedules import parse
@@ -59,8 +56,6 @@ class CronOrchestrator:
                 return (("service", service.id),)
         if isinstance(obj, Node) and any(map(lost, change.of(Node))):
             return self.everything(view)
-        if isinstance(obj, Cluster):
-            return self.everything(view)
         return ()
 
     def everything(self, view: View) -> Iterable[Key]:
@@ -72,11 +67,7 @@ class CronOrchestrator:
             service = view.get(Service, key[1])
             if service is None or service.spec.cron is None or not is_job(service):
                 continue
-            job, rehearses = service.job_status or JobStatus(), is_rehearsal(view.cluster)
-            if rehearses != bool(job.rehearsed_since):
-                job = replace(job, rehearsed_since=now if rehearses else 0.0, missed=None)
-                plan.put(replace(service, job_status=job))
-            elif is_active(service):
+            if is_active(service):
                 _schedule(view, service, key, plan, now)
         return plan
 

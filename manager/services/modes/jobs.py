@@ -41,8 +41,7 @@ def reconcile(context: ServiceContext) -> None:
     expired = {
         number
         for number in sorted({*iterations, current})
-        if _is_the_originals(context, iterations.get(number, []))
-        or _enforce_timeout(context, number, iterations.get(number, []))
+        if _enforce_timeout(context, number, iterations.get(number, []))
     }
     for iteration in sorted(iterations):
         if iteration == current and iteration not in expired:
@@ -61,17 +60,6 @@ def reconcile(context: ServiceContext) -> None:
         run = iterations.get(current, [])
         _run_iteration(context, run, new=not _closed(context.service, run))
     _record_outcome(context, tasks)
-
-
-def _is_the_originals(context: ServiceContext, run: Sequence[Task]) -> bool:
-    """Return whether a rehearsal must not continue this run of a cron job, because it began before the restore.
-
-    No task starts during the restore itself, which may yet end with a takeover."""
-    cluster, job = context.view.cluster, context.service.job_status
-    if cluster is None or cluster.restoring or job is None or not job.rehearsed_since:
-        return False
-    began_at = min((task.meta.created_at or context.now for task in run), default=job.last_execution)
-    return began_at < job.rehearsed_since
 
 
 def _closed(service: Service, run: Sequence[Task]) -> bool:

@@ -17,6 +17,8 @@ def reaches_outside(task: Task, tables: Mapping[str, NetworkTable]) -> bool:
     It may if one of its networks is not internal, or if it has no networks. The ingress network is ignored unless
     it is the task's only network.
     """
+    if task.spec.container.network_mode == "none":
+        return False
     networks = [tables[a.network_id].network.spec for a in task.networks if a.network_id in tables]
     non_ingress = [spec for spec in networks if not spec.ingress]
     return not task.networks or any(not spec.internal for spec in non_ingress or networks)

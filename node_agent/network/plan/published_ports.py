@@ -15,6 +15,7 @@ from node_agent.network.plan.rules import Ruleset, balance
 from pyswarm.errors import Invalid
 from pyswarm.objects import IngressPort, NetworkTable, Task
 from pyswarm.rules.networks.lan_networks import lan_of
+from pyswarm.rules.tasks.closure import guarded_original
 from pyswarm.rules.validate import is_ip
 from pyswarm.specs import PortConfig
 
@@ -96,6 +97,7 @@ def find_lan_clients(task: Task, tables: Mapping[str, NetworkTable]) -> Iterator
     lans = [pool.subnet for network in networks if lan_of(network.spec.driver) for pool in network.pools]
     if (
         lans
+        and not guarded_original(task.closure)  # it would take them for the proxy
         and len(networks) == len(task.networks)
         and (inbound := default_route(task, tables, published=True)) is not None
     ):

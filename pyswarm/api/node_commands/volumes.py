@@ -187,6 +187,15 @@ class MakeSpace(NodeRequest[Nothing]):
     size: int = 0
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class MeasureRoomForCopy(NodeRequest[int]):
+    """Return the bytes that a copy of a stack may still take without displacing anything. They may be negative."""
+
+    verb = "volume.room"
+    name: str = ""
+    """A volume that is being filled with one. The other stacks' restore points then stay for the next minute."""
+
+
 class Digest(TypedDict):
     digest: str
 

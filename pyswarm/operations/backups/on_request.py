@@ -105,7 +105,9 @@ async def back_up_cluster(
         await client.back_up_images()
     for text in await announce_new_directories(client):
         on_event(Notice(text, "note"))
-    protected = [v for v in await client.volumes() if v.node_id and backup_settings(v, cluster) is not None]
+    protected = [
+        v for v in await client.volumes() if v.node_id and backup_settings(v, cluster) and not v.scrub
+    ]
     volumes, failures = await _back_up_volumes(client, protected, on_event)
     failures += describe_left_out(entries, {volume.spec.name for volume in protected})
     images, state_saved = list[ImageBackup](), False

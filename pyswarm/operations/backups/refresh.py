@@ -2,6 +2,7 @@
 
 A database server's files have its accounts, so it is dumped and loaded. All other volumes are copied as they are."""
 
+import asyncio
 from collections.abc import AsyncGenerator, Mapping, Sequence
 from contextlib import aclosing, asynccontextmanager
 from dataclasses import dataclass, replace
@@ -14,11 +15,14 @@ from pyswarm.api import (
     RefreshPlan,
     RestoredVolume,
 )
+from pyswarm.api.node_commands import MeasureRoomForCopy
 from pyswarm.docker import human
-from pyswarm.errors import Invalid
+from pyswarm.errors import Invalid, NoSpace, PyswarmError
+from pyswarm.host.full_disk import COPY_REMEDY
 from pyswarm.identity.stack_names import stack_filter
-from pyswarm.objects import Reason, Service
+from pyswarm.objects import Reason, Service, Volume
 from pyswarm.objects.anonymous_volumes import clean_path
+from pyswarm.objects.volumes import is_directory_data
 from pyswarm.operations.backups.stack_restore import Filling
 from pyswarm.operations.databases.dump import stream_dump
 from pyswarm.operations.databases.jobs import describe_job, on_node, running_job
@@ -40,11 +44,15 @@ from pyswarm.operations.volumes.replacing import (
     replace_data,
     wait_for_replacements,
 )
+from pyswarm.plumbing.concurrency import run_concurrently, until_first
+from pyswarm.remote import node_client
 from pyswarm.rules.data.mounts import is_written
 from pyswarm.rules.databases.dumps.framing import DumpHeader
 from pyswarm.rules.databases.dumps.recognition import Dump
 from pyswarm.specs import Mount, ServiceSpec
 lazy from pyswarm.client import Client
+
+ROOM_PERIOD = 1.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,6 +70,8 @@ async def plan_refresh(client: Client, request: PlanRefreshRequest, on_event: On
     """Match the stacks' volumes, and choose the data. Changes nothing. Raises Invalid if it is known not to work."""
     await wait_for_replacements(client, request.stack, on_event)
     plan = await client.plan_refresh(request)
+    if (request.only or request.excluded) and not plan.is_selective:
+        raise Invalid("a leader of 0.10.0 would copy every volume: finish the cluster's upgrade first")
     return Refresh(
         plan, {v.name: await _plan_load(client, v, v.database) for v in plan.volumes if v.database}
     )
@@ -73,6 +83,11 @@ async def _plan_load(client: Client, volume: RefreshedVolume, database: CopiedDa
     assert database.content and database.content.database, "the leader has found a database"
     header = DumpHeader(engine=database.content.database.engine)
     load = await plan_load(client, database.service, Dump(header=header, format="cluster"))
+    if load.target.mount.type == "bind" and is_directory_data(volume.name):
+        directory = await client.get(Volume, volume.name)
+        subpath = clean_path(load.target.mount.source).removeprefix(directory.node_path).lstrip("/")
+        mount = Mount(source=volume.name, target=load.target.mount.target, volume_subpath=subpath)
+        load = replace(load, target=replace(load.target, mount=mount, volume=directory))
     if load.target.volume is None or load.target.volume.spec.name != volume.name:
         raise Invalid(
             f"cannot load into {database.service}: it needs to be running, with its database in {volume.title}"
@@ -116,7 +131,30 @@ class _Copying:
     on_event: OnEvent
 
     async def run(self, scratch: Scratch) -> None:
-        """Fill the scratch volumes. The files come last, so that they have all that the databases refer to."""
+        """Fill the scratch volumes, and give up before they take the room that other stacks need."""
+        await self._require_room(scratch)
+        async with run_concurrently(self._fill(scratch), self._watch_room(scratch)) as works:
+            await until_first(*works)
+            filling, watching = works
+            (watching if watching.done() else filling).result()
+        await self._require_room(scratch)
+
+    async def _watch_room(self, scratch: Scratch) -> None:
+        while True:
+            await asyncio.sleep(ROOM_PERIOD)
+            await self._require_room(scratch)
+
+    async def _require_room(self, scratch: Scratch) -> None:
+        for node_id, name in {node_id: name for name, node_id in scratch.node_ids.items()}.items():
+            try:
+                room = await node_client.ask(self.client, MeasureRoomForCopy(name=name), node=node_id)
+            except PyswarmError:
+                continue  # the plan has warned of an old node, and the copy itself notices a lost one
+            if room < 0:
+                raise NoSpace(f"the copy no longer fits on the node of {name}: {COPY_REMEDY}")
+
+    async def _fill(self, scratch: Scratch) -> None:
+        """The files come last, so that they have all that the databases refer to."""
         volumes = self.refresh.plan.volumes
         for volume in volumes:
             if volume.database:

@@ -24,6 +24,7 @@ class Step(Enum):
     SWITCHING = "switching to the new data"
     STARTING = "starting the services"
     MIGRATING = "running the pre_deploy command of"
+    SCRUBBING = "scrubbing the copied data"
     RESUMING = "failed; starting the services on their old data"
 
 

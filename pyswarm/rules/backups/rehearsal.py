@@ -8,8 +8,9 @@ from pyswarm.rules.backups.series import is_copy
 from pyswarm.status.wording import CONTINUE_RESTORE, TAKE_OVER
 
 PAUSED = (
-    "this cluster is a restored copy, whose backups stay apart from the original's. Its scheduled jobs, notifications, "
-    "heartbeats, automatic git deploys, automatic image updates, DNS records and ACME certificates are paused"
+    "this cluster is a restored copy, whose backups stay apart from the original's. Its stacks are closed, and its "
+    "notifications, heartbeats, automatic git deploys, automatic image updates, "
+    "DNS records and ACME certificates are paused"
 )
 WARNING = f"{PAUSED}. {TAKE_OVER}"
 UNFINISHED = "this cluster's restore has not finished, so its services wait"

@@ -1,7 +1,7 @@
 """Lists the addresses at which users reach a service: its domains and its published ports. Does no I/O."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import groupby
 from typing import Literal
 
@@ -9,6 +9,7 @@ from pyswarm.objects import Node, NodeState, Service, Task
 from pyswarm.plumbing import hostport
 from pyswarm.rules.data import engines
 from pyswarm.rules.networks.node_addresses import known_addresses
+from pyswarm.rules.tasks.closure import guarded_original
 from pyswarm.rules.tasks.states import lost, running
 from pyswarm.specs import PortConfig
 
@@ -64,6 +65,8 @@ def of_service(
         if (node := nodes.get(task.node_id)) and not lost(node):
             on_host = [port for port in task.status.ports if port.publish_mode == "host"]
             addresses += _of_ports(name, on_host, _host_of(node, entrance))
+    if guarded_original(service.closure):
+        addresses = [replace(a, link=False, note="closed") if a.kind == "port" else a for a in addresses]
     return tuple(dict.fromkeys(addresses))
 
 

@@ -180,6 +180,7 @@ VALUES: Mapping[type, Mapping[str, Hide]] = {
     specs.ServiceSpec: {
         "labels": hide_labels,
         "pre_deploy": hide_command,
+        "scrub": hide_command,
         "asked": _drop,
         "maintenance_page": hide_text,
     },

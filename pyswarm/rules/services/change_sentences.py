@@ -186,7 +186,7 @@ def _text(parts: Sequence[str], value: Any) -> str:
         items: list[Any] = value  # pyright: ignore[reportUnknownVariableType]
         if name == "sign_in" and items == ["*"]:
             return "true"
-        if name in ("args", "command", "test", "pre_deploy"):
+        if name in ("args", "command", "test", "pre_deploy", "scrub"):
             return shlex.join(map(str, items))
         return ", ".join(_text((), item) for item in items)
     if isinstance(value, str):

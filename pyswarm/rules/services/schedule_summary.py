@@ -5,10 +5,12 @@ from dataclasses import dataclass
 from typing import Literal
 
 from pyswarm.errors import Invalid
+from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import JobStatus, Service
 from pyswarm.rules.domains.descriptions import utc
 from pyswarm.rules.services.jobs import has_replicas, is_active, schedule_start
 from pyswarm.rules.services.schedules import parse
+from pyswarm.rules.tasks.closure import open_command
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -62,4 +64,4 @@ def resume_command(service: Service) -> str:
     """Return the command that ends a paused job's pause."""
     if service.job_status is not None and service.job_status.paused_at:
         return f"pyswarm service resume {service.spec.name}"
-    return "pyswarm backup --take-over"
+    return open_command(stack_of(service))

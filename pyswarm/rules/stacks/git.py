@@ -34,7 +34,12 @@ def describe_connection(stack: str, settings: GitSettings) -> str:
         "--previews": settings.previews,
         "--timeout": [f"{settings.timeout:.0f}s"] if settings.timeout else [],
     }
-    switches = {"--follow": settings.follow, "--prune": settings.prune, "--privileged": settings.privileged}
+    switches = {
+        "--follow": settings.follow,
+        "--prune": settings.prune,
+        "--privileged": settings.privileged,
+        "--rehearse": settings.rehearse,
+    }
     options = [word for option, texts in values.items() for text in texts if text for word in (option, text)]
     options += [option for option, is_on in switches.items() if is_on]
     name = ["-p", stack] if settings.compose_defaults else [stack]

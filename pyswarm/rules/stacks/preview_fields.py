@@ -10,7 +10,7 @@ from pyswarm.rules.users.label_registry import LABELS
 
 KEPT: Mapping[type, str] = {
     specs.ServiceSpec: "name labels task mode update rollback endpoint depends_on volumes_per_slot "
-    "volumes_move_after rebalance stopped pre_deploy asked standalone domains maintenance_page",
+    "volumes_move_after rebalance stopped pre_deploy scrub asked standalone domains maintenance_page",
     specs.ServiceMode: "kind replicas max_concurrent total_completions",
     specs.UpdateConfig: "parallelism delay failure_action monitor max_failure_ratio order progress_deadline "
     "explicit_order",

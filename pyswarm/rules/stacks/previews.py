@@ -12,13 +12,15 @@ from pyswarm.objects import Preview
 from pyswarm.rules.secrets.values import without_values
 from pyswarm.rules.stacks.generated_values import list_texts
 from pyswarm.rules.stacks.preview_fields import keep_listed
+from pyswarm.rules.tasks import rehearsals
 from pyswarm.rules.tasks.route_ports import published_port
-from pyswarm.specs import JOB_KINDS, ServiceMode, ServiceSpec, VolumeSpec, with_container
+from pyswarm.specs import EVERYONE, JOB_KINDS, Route, ServiceMode, ServiceSpec, VolumeSpec, with_container
 
 MAX_HOSTS = 20
 """The most hosts of one preview. Without a wildcard certificate, each takes from the CA's rate limits."""
 NAME_LENGTH, LABEL_LENGTH = 24, 45
 """The lengths of the short form of a preview's name, and of `Preview.label`."""
+_MAX_LABEL = 63
 
 
 def slug(text: str, length: int) -> str:
@@ -31,8 +33,38 @@ def slug(text: str, length: int) -> str:
 
 
 def owns_host(preview: Preview, host: str) -> bool:
+    if preview.is_rehearsal:
+        return host == rehearsals.add_suffix(rehearsals.remove_suffix(host), preview)
     label, _, domain = host.partition(".")
     return domain == preview.settings.domain and f"{label}-".startswith(f"{preview.label}-")
+
+
+def side_host(preview: Preview, text: str) -> str:
+    suffix = slug(text, _MAX_LABEL - len(preview.label) - 1)
+    return f"{preview.label}-{suffix}.{preview.settings.domain}"
+
+
+def map_hosts(written: list[str], preview: Preview) -> dict[str, str]:
+    """Map each written host to one of the preview's. The first with the fewest labels becomes its main host."""
+    if preview.is_rehearsal:
+        return {host: rehearsals.add_suffix(host, preview) for host in written}
+    hosts = {host: host for host in written if owns_host(preview, host)}
+    room = _MAX_LABEL - len(preview.label) - 1
+    for host in sorted(written, key=lambda host: ("*" in host, host.count("."))):
+        texts = (host.partition(".")[0].replace("*", "any"), host, host * room)
+        candidates = (preview.host, *(side_host(preview, text) for text in texts))
+        if host not in hosts:
+            hosts[host] = next(candidate for candidate in candidates if candidate not in hosts.values())
+    return hosts
+
+
+def own_route(route: Route, host: str, preview: Preview) -> Route:
+    """Return the route with the preview's host and `sign_in`."""
+    if preview.settings.sign_in:
+        route = replace(route, basic_auth="", open_paths=()).with_sign_in(route.sign_in or (EVERYONE,))
+    elif "sign_in" in preview.settings.ended:  # otherwise the route would keep the one that it got above
+        route = replace(route, ended=tuple(sorted({*route.ended, "sign_in"})))
+    return replace(route, host=host)
 
 
 def image_prefix(stack: str) -> str:

@@ -1,6 +1,7 @@
 """Defines a route check: the GET with which a node asks one of its tasks whether it serves a domain. Does no I/O."""
 
 from pyswarm.objects import Reason, RouteAnswer, Task
+from pyswarm.rules.tasks.rehearsals import remove_suffix
 from pyswarm.specs import NO_CHECK, Route
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
@@ -28,7 +29,7 @@ def check_path(route: Route) -> str:
 
 
 def check_host(route: Route) -> str:
-    return route.host.replace("*", "www")
+    return remove_suffix(route.host).replace("*", "www")
 
 
 def has_answered(task: Task) -> bool:
@@ -50,4 +51,4 @@ def failed_checks(task: Task) -> list[tuple[Route, RouteAnswer]]:
 
 def describe_failure(route: Route, answer: RouteAnswer) -> Reason:
     outcome = f"status {answer.status}" if answer.status else "no answer"
-    return reason(Code.CHECK_FAILS, path=check_path(route), host=route.host, answer=outcome)
+    return reason(Code.CHECK_FAILS, path=check_path(route), host=remove_suffix(route.host), answer=outcome)

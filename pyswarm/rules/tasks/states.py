@@ -95,6 +95,7 @@ def holds_resources(task: Task) -> bool:
     return bool(task.node_id) and TaskState.ASSIGNED <= task.status.state <= TaskState.RUNNING
 
 
+_DATA_WAITS = (Code.WAITING_FOR_NEW_DATA, Code.WAITING_FOR_SCRUB)
 _VOLUME_WAITS = (
     Code.WAITING_FOR_VOLUME_CHECK,
     Code.WAITING_FOR_VOLUME_REMOVAL,
@@ -107,7 +108,7 @@ _VOLUME_WAITS = (
 def awaits_data(task: Task) -> bool:
     """Return whether the task waits for a move, copy or restore of its volume. That is progress, however long it takes:
     the operation fails by itself if it cannot go on."""
-    if live(task) and task.waiting_reason and task.waiting_reason.code == Code.WAITING_FOR_NEW_DATA:
+    if live(task) and task.waiting_reason and task.waiting_reason.code in _DATA_WAITS:
         return True
     error = task_error(task.status) if task.status.state <= TaskState.PENDING and live(task) else None
     return error is not None and error.code in _VOLUME_WAITS
@@ -137,15 +138,18 @@ _LASTING_REFUSALS = (
     Code.MISSING_WIREGUARD,
     Code.MISSING_DEVICE,
     Code.MISSING_DOCKER_SOCKET,
+    Code.NODE_CANNOT_CLOSE,
 )
 """What a node lacks until an administrator acts. The scheduler checks these only on nodes that meet the constraints."""
 
 
-def never_fits_pinned_node(task: Task) -> bool:
-    """Return whether a task that is constrained to one node cannot be scheduled, however long it waits."""
+def can_never_be_scheduled(task: Task) -> bool:
+    """Return whether waiting cannot help a task: its stack is closed, or the one node that it may use refuses it."""
     error = task.status.reason
     if error is None or not fits_nowhere(task):
         return False
+    if error.code == Code.CANNOT_BE_CLOSED:
+        return True
     elsewhere = (Code.CONSTRAINT_UNMET,) if error.code == Code.WAITING_FOR_VOLUME_NODE else ()
     return any(cause.code in (*_LASTING_REFUSALS, *elsewhere) for cause in error.causes)
 

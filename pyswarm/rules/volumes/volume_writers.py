@@ -68,7 +68,7 @@ def writers_of(spec: ServiceSpec, databases: Collection[str]) -> Iterator[Writer
             tasks = min(tasks, 1)
         program = _identify_program(spec, mount)
         constraints = frozenset(spec.task.placement.constraints if is_bind else ())
-        is_server = not _list_own_words(spec) and place.target in list_data_directories(spec.task)
+        is_server = not list_own_words(spec) and place.target in list_data_directories(spec.task)
         yield Writer(
             spec.name, name, place.subpath, place.target, program, tasks, is_remote, is_server, constraints
         )
@@ -78,10 +78,10 @@ def _identify_program(spec: ServiceSpec, mount: Mount) -> tuple[str, ...]:
     container = spec.task.container
     image = posixpath.basename(container.image.partition("@")[0]).partition(":")[0]
     directories = (entry for entry in container.env if entry.startswith("PGDATA="))
-    return image, mount.target, *_list_own_words(spec), *directories
+    return image, mount.target, *list_own_words(spec), *directories
 
 
-def _list_own_words(spec: ServiceSpec) -> tuple[str, ...]:
+def list_own_words(spec: ServiceSpec) -> tuple[str, ...]:
     """Return the service's command, or nothing if it runs its image's own program, perhaps with other options."""
     words = (*(spec.task.container.command or ()), *(spec.task.container.args or ()))
     is_default = (

@@ -100,6 +100,7 @@ COMMANDS_LEFT_OUT = {
         "service create, stack import"
     ),
     "a simulated disk always returns; tests/e2e/test_missing_disk.py gives one up": "service start-empty",
+    "it changes no existing stack; the previews' histories cover its record and its removal": "stack copy, stack keep",
     "it needs real restic": "volume verify",
     "a webhook only hastens the next poll": "stack git webhook",
     "a history keeps the source, the generated value and the cluster settings that it began with": (
@@ -116,8 +117,11 @@ FLAGS_LEFT_OUT = {
     },
     "it is another way to supply the same files or values": {
         "stack deploy": "env-file profile project-directory strict ref path git-secret watch",
-        "stack env set": "env-file stdin",
+        "stack env set": "env-file stdin from",
         "backup": "secret-file",
+    },
+    "it ends in the same deploy, after a temporary copy that changes no existing stack": {
+        "stack deploy": "rehearse",
     },
     "it skips a question that is asked only on a terminal": {"*": "yes"},
     "it concerns processes, files, networks or resources, which simulated containers lack": {
@@ -152,8 +156,9 @@ FLAGS_LEFT_OUT = {
     },
     "no step has been written for it": {
         "backup": "every off",
-        "stack env set": "previews",
-        "stack env unset": "deploy previews",
+        "stack close": "from",
+        "stack env set": "previews copies",
+        "stack env unset": "deploy previews copies",
         "preview rm": "detach",
         "service update": "placement-pref-*",
     },

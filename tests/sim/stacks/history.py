@@ -60,7 +60,7 @@ TIMINGS = {
     "pyswarm.remote.wait.TICK": 5.0,
     "manager.notifications.watcher.PERIOD": 10.0,
     "manager.releases.preview_cleanup.PERIOD": 2.0,
-    "cli.releases.preview._POLL": 2.0,
+    "cli.removal._POLL": 2.0,
     "web.views.watch.TEXT_REFRESH": 40.0,
     "web.views.watch.PATHS_REFRESH": 600.0,
     "web.views.watch.RELEASES_REFRESH": 30.0,

@@ -126,6 +126,8 @@ class Outside:
     containers: list[Container] = field(default_factory=list)
     """Oldest first, including those that have ended."""
     preview_containers: list[Container] = field(default_factory=list)
+    scrubs: list[Container] | None = None
+    """Those of the staging stack. None unless a refresh fills it."""
     load: float = 1.0
     """The usage of each `web` container, relative to the autoscaler's target."""
 
@@ -248,6 +250,7 @@ class Node(StackAgent):
         volumes = _volumes(task) if _role(task) == "db" and not args else {}
         container = Container(self, local, version_of(task.spec.container.image), volumes, now)
         local.container = "started"
+        self._check_scrub(container)
         if container.version.startswith("crash") or args == ("fail",):
             local.dies_at, local.exit_code = now + 1.0, 1
         elif args:
@@ -265,6 +268,17 @@ class Node(StackAgent):
             for volume in container.volumes.values():
                 self._append(volume, container.stack)
         await written_volumes.check(Assigned(self, local), self)
+
+    def _check_scrub(self, container: Container) -> None:
+        """A scrub runs only on a copy, and nothing else starts on the copied rows until one has succeeded."""
+        task, scrubs = container.local.task, self._outside.scrubs
+        if container.service.endswith("-scrub"):
+            require(
+                container.stack == STAGING and scrubs is not None, "scrub: {} runs without a refresh", task
+            )
+            scrubs.append(container)
+        elif container.stack == STAGING and scrubs is not None and any(container.content().values()):
+            require(any(scrub.completed for scrub in scrubs), "scrub: {} starts on unscrubbed rows", task)
 
     def _describe_mount(self, task: Task, path: str, record: Volume | None) -> LocalVolume:
         """Return the volume that a task creates if the node lacks it."""

@@ -86,6 +86,7 @@ class Project:
     job_replicas: int = 1
     concurrency: str = "forbid"
     migration: str = "pass"
+    scrub: str = "pass"
     encrypted_env: str = ""
     rows_volume: dict = field(default_factory=dict)
     """More keys of the volume `rows`."""
@@ -180,6 +181,7 @@ class Project:
                 **self._with("canary", domains=[{"host": "app.test", "tls": "off"}], canary=canary),
                 **({"domains": self.domains} if self.domains else {}),
                 **self._with("pre_deploy", pre_deploy=[self.migration]),
+                "scrub": [self.scrub],
                 **self._with("rebalance", rebalance="gentle", placement_strategy="spread"),
             },
         }

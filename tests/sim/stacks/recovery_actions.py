@@ -107,17 +107,41 @@ def refresh_staging(team: Team, rng: Random):
     if "known database" in features or "named volume" not in features or team.cluster.lost_nodes():
         return False
     directory, target = team.cluster.directory / STAGING, f"{STAGING}_rows"
-    replace(team.project, features=frozenset({"named volume"}), replicas=0, db_node=None).write(directory)
+    scrub = rng.choice(("pass", "pass", "fail"))
+    staging = replace(
+        team.project, features=frozenset({"named volume"}), replicas=0, db_node=None, scrub=scrub
+    )
+    staging.write(directory)
+    team.outside.scrubs = []
     team.must(f"stack deploy -c {directory}/compose.yml -p {STAGING}")
     served, result = team.data.served(), team.run(f"stack restore --from {STACK} {STAGING}", ADMIN)
-    require("effect", result.code == 0 or result.refused or team.disturbed, f"a refresh fails: {result.text}")
+    is_expected = (result.code == 0) == (scrub == "pass")
+    require("effect", is_expected or result.refused or team.disturbed, f"a refresh ends with: {result.text}")
     actions.repair(team, rng)
     team.check()
     rows = {row for disk in storage.disks.values() for row in disk.get(target, ())}
     is_right = served <= rows if result.code == 0 else served <= rows or not rows
     require("mix", is_right and not (rows and "is unchanged" in result.text), f"{target} has {rows}")
+    if rows:
+        _check_closing(team, f"stack deploy -d -c {directory}/compose.yml -p {STAGING}")
     team.must(f"stack rm --volumes {STAGING}")
     return True
+
+
+def _check_closing(team: Team, deploy: str) -> None:
+    """With production's rows, staging is closed. Only `open` and `close` change that, and never for production."""
+    steps = (
+        (deploy, True),
+        (f"stack open {STAGING}", False),
+        (deploy, False),
+        (f"stack close {STAGING}", True),
+    )
+    for command, is_closed in steps:
+        team.must(command)
+        closed = {name for name in (STACK, STAGING) if "closed" in team.run(f"status {name}", ADMIN).text}
+        require(
+            "effect", closed == ({STAGING} if is_closed else set()), f"after `{command}`, {closed} is closed"
+        )
 
 
 def remove_with_volumes(team: Team, rng: Random):

@@ -154,6 +154,9 @@ class VolumeCommands:
     def space(self, **_):
         return {}
 
+    def room(self, **_):
+        return 1 << 40
+
     def ls(self, **_):
         return [
             {"Name": volume.name, "Labels": volume.labels, "Anonymous": volume.anonymous, "Tasks": tasks}

@@ -23,6 +23,8 @@ secrets:
 @pytest.fixture(params=["stack deploy", "compose up -d"])
 def deploy(request, terminal, monkeypatch):
     monkeypatch.setenv("TOKEN", "confidential")
+    Path("app").mkdir()  # in the directory of the stack `shop`, it would count as a copy
+    monkeypatch.chdir("app")
 
     def run(build_secrets: str) -> str:
         Path("compose.yml").write_text(PROJECT % build_secrets)

@@ -206,6 +206,14 @@ def test_histories_that_once_failed(name: str) -> None:
 
 
 @pytest.mark.sim
+def test_nothing_starts_after_a_failed_scrub() -> None:
+    history = History(("named volume",), (Step(recovery_actions.refresh_staging, 5),))
+    assert "[1] Replacing the data of staging" in "".join(passed(history).log)
+    with patch("manager.tasks.depends.find_hold", return_value=None):
+        assert "unscrubbed rows" in str(history.play().error)
+
+
+@pytest.mark.sim
 @pytest.mark.parametrize("large", ["db", "files"])
 def test_a_migration_without_room_for_a_copy_returns_to_its_backup(large: str) -> None:
     def checkpoint(self, copies, copy=VolumeCommands.checkpoint, **arguments):

@@ -103,6 +103,7 @@ def fill_staging(team: Team, rng: Random):
     features = team.project.features & {"generated value"} | {"named volume"}
     directory, target = team.cluster.directory / STAGING, f"{STAGING}_rows"
     replace(team.project, features=features, replicas=0, db_node=None).write(directory)
+    team.outside.scrubs = None
     team.must(f"stack deploy -c {directory}/compose.yml -p {STAGING}")
     result = team.run(f"volume restore --from-volume {source} {target}", ADMIN)
     if result.code == 0:

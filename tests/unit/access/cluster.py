@@ -63,6 +63,7 @@ AGENT_READS = {
     "image.ls": [],
     "image.identify": {},
     "volume.measure": 1,
+    "volume.room": 1 << 30,
     "image.inspect": {
         "Id": "sha256:" + "1" * 64,
         "Config": {"Cmd": ["sh"]},

@@ -22,6 +22,7 @@ _LINES = """
     stack backups shop
     stack backups shop --format json
     stack cancel -d shop
+    stack close shop--x --from shop
     stack config
     stack deploy-log mill
     stack diff shop
@@ -38,14 +39,17 @@ _LINES = """
     stack git pause mill
     stack git resume mill
     stack git webhook mill
+    stack copy shop probe --dry-run
     stack history shop
     stack history mill
     stack import compose.yml
+    stack keep shop
     stack key shop
     stack logs shop
     stack ls
     stack maintenance off shop
     stack maintenance on shop
+    stack open shop
     stack plan
     stack plan --reveal
     stack ps shop

@@ -121,11 +121,13 @@ SETTINGS = """
 WITHOUT_VALUES = """
     accepted_risks action after allow alphabet backup_group basic_auth build_node built_images cause code commit
     commit_author compose_files copy_to csr definition directory domain edited ended env_files excluded external_addrs
-    files format generated generated_variables git_attempt git_given goal hold_task host id idempotency_key issuer
-    key kind manifest message name node node_id node_ids nodes older_files only path paused point previews profiles
-    recipe_variables ref release_task resolve_image restored_services role root route scratch secret secret_variables
-    service services sign_in skipped_steps snapshot source source_stack stack stacks state stored_variables task tasks
-    tls to topics trigger unbuilt_images unset user variable_files verb volume volumes working_dir
+    files format generated generated_variables git_attempt git_given goal hold_task host id idempotency_key issuer key
+    kind manifest message name names node node_id node_ids nodes older_files only original originals path paused point
+    previews profiles recipe_variables ref rehearsed_images release_task resolve_image restored_services role root route
+    scratch secret
+    secret_variables service services sign_in skipped_steps snapshot source source_stack stack stacks state
+    stored_variables task tasks tls to topics trigger unbuilt_images unset user variable_files verb volume volumes
+    working_dir
 """
 """The names of the requests' text fields that hold no value."""
 UNMARKED = {
@@ -134,7 +136,7 @@ UNMARKED = {
     "it only passes through to or from a node": "BundleChunk.data ExecInputMessage.data NodeCommand.data "
     "LogSearch.level LogSearch.pattern",
     "the leader takes only the labels that say where kept data is from": "ReplacementRequest.labels",
-    "`mill` has one, which its git job sends": "ServiceSpec.pre_deploy",
+    "`mill` has one, which its git job sends": "ServiceSpec.pre_deploy ServiceSpec.scrub",
     "viewers read labels that no variable went into": "NodeSpec.labels ClusterSpec.labels",
     "this cluster cannot take it; test_values.py has its rule": "AcmeSettings.directory ExternalCA.url "
     "ClusterSpec.ui_key ContainerSpec.storage_opt DeviceRequest.options Route.open_paths",

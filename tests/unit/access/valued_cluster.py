@@ -104,7 +104,10 @@ PROJECT = re.sub(
 """No two attributes have the same text, so that masking one does not protect another."""
 MILL = f"""
 services:
-  web: {{image: "{IMAGE}", environment: [COLOUR=$STORED], x-pyswarm: {{pre_deploy: migrate $STORED}}}}
+  web:
+    image: "{IMAGE}"
+    environment: [COLOUR=$STORED]
+    x-pyswarm: {{pre_deploy: migrate $STORED, scrub: clean $STORED}}
 """
 
 

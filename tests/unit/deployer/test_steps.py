@@ -5,8 +5,11 @@ import shlex
 
 import pytest
 
+from pyswarm.operations.volumes import starting
+from pyswarm.remote.wait import NotConverged
 from pyswarm.rules.tasks.states import live, running
 from tests.unit import stack_releases
+from tests.unit.restore_points import ask
 from tests.unit.stack_releases import CRASH, history, pinned, service, states, write
 
 AWAITS = {"migrate": {"condition": "service_completed_successfully"}}
@@ -155,3 +158,20 @@ def test_a_rollback_to_a_revision_skips_the_steps_that_it_had_skipped(swarm, pro
     swarm("stack", "deploy", "shop")
     assert "step shop_migrate is skipped" in swarm("stack", "rollback", "shop").stderr
     assert serving(swarm) == [pinned(1)]
+
+
+def test_the_wait_for_a_command_on_new_data_ends_when_its_step_fails(swarm, project, schema):
+    schema.append(2)
+    release(project, 1, {}, deploy={"mode": "replicated-job"})
+    swarm("stack", "deploy", "-d", "shop")
+    with pytest.raises(NotConverged, match="shop_migrate"):
+        ask(swarm, lambda client: starting._await_job(client, "shop_web"))
+
+
+def test_a_command_does_not_wait_for_the_failed_step_that_its_deploy_mends(swarm, project, schema):
+    schema.append(2)
+    release(project, 1, {})
+    swarm("stack", "deploy", "shop", code=1)
+    release(project, 3, {}, **{"x-pyswarm": {"pre_deploy": "check"}})
+    swarm("stack", "deploy", "--timeout", "20s", "shop")
+    assert schema[-1] == 3

@@ -73,7 +73,8 @@ def test_only_its_operators_learn_about_the_source_stack(swarm, project):
     deploy(swarm, project)
     deploy(swarm, project, "trial")
     (password,) = check(swarm, "trial_data")
-    assert read_key(swarm) in run_last_command(swarm, password).stdout
+    run_last_command(swarm, password)
+    assert read_key(swarm) in swarm("stack", "env", "ls", "trial", "--reveal").stdout
     user = SaveUserRequest(name="ann", grants=(Grant(role="operator", stack="trial"),), create=True)
     ann = Peer("user", call(swarm, swarm.control.save_user(user, ADMIN)).id)
     assert check(swarm, "trial_data", peer=ann) == check(swarm, "trial_data", "missing", peer=ann) != ()

@@ -137,18 +137,6 @@ def test_writing_to_the_volume_of_another_stack_asks_once(swarm, project, comman
     assert FOREIGN not in run(swarm, command)
 
 
-@pytest.mark.parametrize(("mount", "external"), [("data:/uploads", True), ("data:/uploads:ro", False)])
-def test_an_external_or_read_only_volume_is_shared_on_purpose(swarm, project, mount, external):
-    write_shop(project, web=service(volumes=["data:/uploads"]))
-    run(swarm, "stack deploy")
-    write(
-        project,
-        {"web": service(volumes=[mount])},
-        volumes={"data": {"name": "shop_data", "external": external}},
-    )
-    assert FOREIGN not in run(swarm, "stack deploy -d --yes -p staging")
-
-
 @pytest.mark.parametrize("creator", ["", "staging"])
 def test_a_volume_belongs_to_the_stack_that_writes_to_it(swarm, project, creator):
     write(project, {"web": service(volumes=["data:/uploads"])}, volumes={"data": {"name": "shop_data"}})

@@ -13,9 +13,12 @@ from pyswarm.identity.one_off import ONE_OFF_LABEL
 from pyswarm.objects import Service, Volume, VolumeMove
 from pyswarm.objects.volume_operations import Copy
 from pyswarm.operations.backups.serving import wait_until_serving
+from pyswarm.operations.volumes.events import Notice
 from pyswarm.operations.volumes.replacing import ReplacementPlan, replace_data
+from pyswarm.operations.volumes.starting import start_on_new_data
 from pyswarm.plumbing.clock import SystemClock
 from pyswarm.remote.wait import NotConverged
+from tests.unit import stack_releases
 from tests.unit.stack_releases import hooked, specs, write
 
 
@@ -121,6 +124,19 @@ def test_a_copy_is_migrated_without_a_client(shop):
     while is_due(shop) and time.monotonic() < deadline:
         time.sleep(0.02)
     assert (count_migrations(shop), is_due(shop)) == (2, False)
+
+
+def test_the_wait_on_new_data_shows_a_crash_as_an_event(swarm, project):
+    async def wait():
+        async with Client.local(swarm.run_dir / "pyswarm.sock") as client:
+            await start_on_new_data(client, "shop", await client.services(), events.append)
+
+    events = []
+    stack_releases.write(project, {"web": stack_releases.service(**stack_releases.CRASH)}, name="shop")
+    swarm("deploy", "-d")
+    with pytest.raises(NotConverged):
+        asyncio.run(wait())
+    assert sum("shop_web" in event.text for event in events if isinstance(event, Notice)) == 1
 
 
 def test_the_wait_after_a_copy_reports_a_failed_migration(shop):

@@ -9,9 +9,15 @@ import pytest
 
 from deployer.deployment import Deployment, Options, deploy
 from deployer.loading import load
-from pyswarm.api import ChangeVariablesRequest, GitInputs, SaveUserRequest, VariablesRequest
+from pyswarm.api import (
+    ChangeVariablesRequest,
+    GitInputs,
+    PassVariablesRequest,
+    SaveUserRequest,
+    VariablesRequest,
+)
 from pyswarm.client import Client
-from pyswarm.errors import Invalid, PermissionDenied
+from pyswarm.errors import Invalid, NotFound, PermissionDenied
 from pyswarm.images.registries import header
 from pyswarm.objects import GitSource, Grant
 from pyswarm.transport.rpc import Peer
@@ -232,3 +238,45 @@ async def test_files_sent_from_a_windows_drive_get_a_warning(swarm, project, mod
     async with Client.local(swarm.run_dir / "pyswarm.sock") as client:
         await Deployment.prepare(client, load(project), Options(), events.append)
     assert any("mode 777" in event.text for event in events) == warns
+
+
+def deploy_with_every_kind_of_value(swarm, project, monkeypatch) -> None:
+    (project / ".env").write_text('PART=p4rt\nIN_DOTENV="a ${PART}"\nSTORED=overridden\n')
+    (project / "web.env").write_text("IN_ENV_FILE='f$ile'\n")
+    monkeypatch.setenv("IN_SHELL", "sh3ll")
+    monkeypatch.setenv("IN_SECRET", "s3cret")
+    environment = ["ALL=${IN_DOTENV} ${IN_SHELL} ${STORED} ${GENERATED}"]
+    web = service(environment=environment, env_file="web.env", secrets=["key"])
+    write(project, {"web": web}, name="shop", secrets={"key": {"environment": "IN_SECRET"}})
+    swarm("stack", "env", "set", "shop", "STORED=st0red")
+    swarm("stack", "env", "generate", "shop", "GENERATED")
+    swarm("deploy")
+
+
+@pytest.mark.parametrize("target", [["staging"], ["--previews", "shop"]])
+def test_named_values_are_passed_on_unseen(swarm, project, monkeypatch, target):
+    deploy_with_every_kind_of_value(swarm, project, monkeypatch)
+    expected = dict(entry.split("=") for entry in stored(swarm))
+    expected |= {"IN_DOTENV": "a p4rt", "IN_SECRET": "s3cret", "IN_ENV_FILE": "f$ile", "IN_SHELL": "sh3ll"}
+    swarm("stack", "env", "set", *target, "--from", "shop", "PART", "TYPO", code=1)
+    result = swarm("stack", "env", "set", *target, "--from", "shop", *expected)
+    assert not any(value in result.stdout + result.stderr for value in expected.values())
+    shown = swarm("stack", "env", "ls", *target, "--reveal", "--format", "{{.Name}}={{.Value}}").stdout
+    assert dict(line.split("=") for line in shown.splitlines()) == expected
+
+
+def test_passing_a_value_on_needs_the_role_that_reveals_it(swarm, project, monkeypatch):
+    deploy_with_every_kind_of_value(swarm, project, monkeypatch)
+
+    def pass_on(role: str, name: str) -> None:
+        grants = (Grant(role="operator", stack="staging"), Grant(role=role, stack="shop"))
+        wanted = SaveUserRequest(name=f"{role}-{name.lower()}", grants=grants, create=True)
+        user = call(swarm, swarm.control.save_user(wanted, Peer("admin")))
+        request = PassVariablesRequest(stack="staging", original="shop", names=(name,))
+        call(swarm, swarm.control.pass_variables(request, Peer("user", user.id)))
+
+    with pytest.raises(PermissionDenied):
+        pass_on("viewer", "STORED")
+    with pytest.raises(NotFound, match="administrator"):
+        pass_on("operator", "IN_SECRET")
+    pass_on("operator", "STORED")

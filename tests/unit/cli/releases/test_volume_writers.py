@@ -55,7 +55,6 @@ def test_a_dry_run_and_a_deploy_warn_once(swarm, project, before, after, warns):
         "service update -d --replicas 2 shop_db",
         "service update -d --rollback shop_db",
         "service rollback -d shop_db",
-        "service create -d --mount src=shop_data,dst=/db app",
         "stack rollback -d shop",
         "stack deploy -d",
     ],

@@ -34,8 +34,8 @@ class Cluster:
         request = SaveUserRequest(name=name, grants=grants, password=password, create=True)
         return Peer("user", (await self.api.save_user(request, ROOT)).id, "c1")
 
-    async def create(self, peer, **spec):
-        request = CreateRequest(spec=SpecBox(**spec), resolve_image="never")
+    async def create(self, peer, accepted=None, **spec):
+        request = CreateRequest(spec=SpecBox(**spec), resolve_image="never", accepted_risks=accepted)
         return getattr(await self.api.create(request, peer), next(iter(spec)))
 
     async def update(self, peer, obj, spec=None, **more):

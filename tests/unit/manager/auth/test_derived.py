@@ -64,7 +64,7 @@ async def test_the_scheduler_records_only_a_new_volume_in_the_stack(home, stack)
 async def test_a_volume_that_another_stack_mounts_is_not_taken():
     async with cluster() as c:
         await c.create(ROOT, service=service("blog", mounts=(UPLOADS,)))
-        await c.create(ROOT, service=service(mounts=(UPLOADS,)))
+        await c.create(ROOT, ("foreign-volume-written",), service=service(mounts=(UPLOADS,)))
         assert await stack_of_uploads(c) == ""
 
 

@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from manager.core.closing import switch
 from manager.data.replacements.refreshes import DATABASE_WAIT
 from manager.data.replacements.requests import Subject, stage_replacement
 from manager.services.desired import create_service
@@ -71,7 +72,9 @@ def test_the_commit_ends_the_current_run_and_pauses_the_schedule(stage):
     assert list_running(stage) == {"db", "web"}
     assert stage.view.service_named("mail").job_status.failure is None
 
-    stage.do("resume mail")
+    stage._change(lambda tx: switch(tx, "staging", is_open=True))
+    stage.tick(1)
+    assert "mail" not in list_running(stage), "no run is caught up"
     stage.tick(3600)
     assert "mail" in list_running(stage)
 

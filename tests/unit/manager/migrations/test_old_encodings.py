@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from deployer.variables import values_in
+from compose.recorded_values import values_in
 from manager.core.sealed import pack, unpack
 from pyswarm.api import GitInputs, RevisionContent, SourceFile, StackSources
 from pyswarm.objects import Cluster, GitSettings, GitSource, Secret, Service, StackRevision

@@ -385,3 +385,10 @@ def test_an_image_that_cannot_open_the_database_is_not_deployed(swarm, project):
     assert check(swarm)[2] == pinned(2)
     for command in ("status", "why"):
         assert "`pyswarm database upgrade shop_db`" in " ".join(swarm(command, "shop").stdout.split())
+
+
+def test_a_build_that_no_stack_runs_is_not_taken(swarm):
+    push(swarm, 2, from_deploy=True)
+    assert check(swarm) == [pinned(1)] * 3
+    swarm("service", "create", "-d", "--name", "staging", pinned(2))
+    assert check(swarm) == [pinned(2), pinned(2), pinned(1)]

@@ -20,6 +20,7 @@ FIELDS = {
             "content",
             "digest",
             "has_sources",
+            "has_trimmed_sources",
             "declared_replicas",
             "declared_names",
             "images",

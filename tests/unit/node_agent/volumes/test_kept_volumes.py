@@ -10,12 +10,14 @@ import pytest
 from cli.machine.leaving import leave
 from node_agent.migrations.steps import delete_unfinished_downloads, turn_trash_into_restore_points
 from node_agent.volumes import kept as kept_module
+from node_agent.volumes.copies import mark_generation
 from node_agent.volumes.kept import GAVE_WAY, REPORT_TIME, RESTORE_TIME, KeptVolumes
 from node_agent.volumes.store import LocalVolume, VolumeStore
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict
 from pyswarm.host import durable
 from pyswarm.identity.stack_names import stack_labels, stack_of
+from pyswarm.objects import Generation
 from pyswarm.rules.volumes.kept_data import cause_in
 
 ROOMY, SHORT, NEARLY_FULL = 50, 10, 2
@@ -186,3 +188,20 @@ def test_leave_names_what_purge_deletes_before_it_deletes(tmp_path):
     ):
         leave(tmp_path, tmp_path / "run", force=True, purge=True, announce=decline)
     assert (disk.store.data("data") / "file").exists()
+
+
+def test_a_copys_restore_points_go_first_and_its_filling_displaces_no_others(tmp_path):
+    disk = Disk(tmp_path, each=1)
+    disk.keep("shop", "replaced"), disk.keep("shop", "replaced"), disk.keep("staging", "replaced")
+    disk.store.create(LocalVolume(name="staging"))
+    mark_generation(tmp_path / "staging", Generation(id="copied", is_in_copy=True))
+    assert disk.kept.measure_room_for_copy() == ROOMY - 3 - 15
+    assert disk.sweep(17) == ["shop", "shop"]
+
+    disk.kept.spare_originals()
+    assert disk.sweep(SHORT) == ["shop", "shop"]
+    disk.time += kept_module.SPARING_TIME
+    assert disk.sweep(SHORT) == ["shop"]
+    assert disk.kept.measure_room_for_copy() == SHORT - 1 - 5, (
+        "only the reserve for services is left to spare"
+    )

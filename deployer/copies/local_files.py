@@ -1,4 +1,4 @@
-"""Tells where a preview's files come from, and which of them its mounts and builds would get. Blocking."""
+"""Tells where a copy's files come from, and which of them its mounts and builds would get. Blocking."""
 
 import os
 import re

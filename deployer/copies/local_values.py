@@ -1,11 +1,11 @@
-"""Finds the values that a preview would get from this machine, for the leader to compare with production's. Blocking.
+"""Finds the values that a copy would get from this machine, for the leader to compare with its original's. Blocking.
 
 A value is local if it comes from the shell or from a local file, and no Compose file spells it out, except one that git
 ignores."""
 
 import os
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -18,8 +18,8 @@ from compose.read import decode
 from compose.sources import STDIN
 from compose.tree import below
 from deployer.binds.project_files import ProjectFiles
+from deployer.copies import local_files
 from deployer.loading import PREVIEW_FILES, Stack
-from deployer.previews import local_files
 from deployer.previews.conversion import NAME_VARIABLE
 from pyswarm.api import LocalValue, SourceFile, StackSources, ValueRoute
 from pyswarm.host import listed_files
@@ -32,20 +32,25 @@ _ASSIGNED = re.compile(r"^[ \t]*(?:export[ \t]+)?([^\s=:]+)[ \t]*[=:]", re.MULTI
 
 
 def trace(
-    stack: Stack, files: ProjectFiles, production: StackSources
+    stack: Stack, files: ProjectFiles, originals: Sequence[StackSources]
 ) -> tuple[Stack, tuple[LocalValue, ...]]:
-    """Return a preview's local values, and the preview without those that only its history would get.
+    """Return a copy's local values, and the copy without those that only its history would get.
 
-    `stack` has the converted specs. `production` names further env files and secrets, which must not be sent along."""
+    `stack` has the converted specs. `originals` name further env files and secrets, which must not be sent along."""
     tracer = _Tracer(stack)
     found = (
         *tracer.find_variables(),
         *tracer.find_literals(),
         *tracer.find_payloads(),
-        *tracer.find_sent_files(files, production),
+        *tracer.find_sent_files(files, originals),
     )
     values = tuple(dict.fromkeys(local for local in found if not tracer.is_written(local.value.strip())))
     return replace(stack, sources=tracer.trim_sources()), values
+
+
+def trim(stack: Stack) -> Stack:
+    """Return a copy without the local values that only its history would get, where its operators could read them."""
+    return replace(stack, sources=_Tracer(stack).trim_sources())
 
 
 class _Tracer:
@@ -94,7 +99,7 @@ class _Tracer:
         return _spells_out(self._written, value)
 
     def trim_sources(self) -> StackSources:
-        """Return the sources without the values in local env files that the preview does not use."""
+        """Return the sources without the values in local env files that the copy does not use."""
 
         def trimmed(file: SourceFile) -> SourceFile:
             path = _join(self._sources.root, file.name)
@@ -104,7 +109,7 @@ class _Tracer:
             used = {name: value for name, value in values.items() if self._is_used(name, value)}
             return file if used == values else replace(file, data=dotenv.render(used).encode())
 
-        return replace(self._sources, files=tuple(map(trimmed, self._sources.files)))
+        return replace(self._sources, files=tuple(map(trimmed, self._sources.files)), is_trimmed=True)
 
     # ------------------------------------------------------------------------------ variables
 
@@ -175,10 +180,12 @@ class _Tracer:
             if kind == "secret" or is_env_file or self._origins.is_ignored_file(path):
                 yield from self._list_contents(path, "file", is_env_file=is_env_file and kind == "config")
 
-    def find_sent_files(self, files: ProjectFiles, production: StackSources) -> Iterator[LocalValue]:
+    def find_sent_files(self, files: ProjectFiles, originals: Sequence[StackSources]) -> Iterator[LocalValue]:
         """Yield the values in the env files and secrets that mounts and builds would get. Any `.env` or `.env.NAME`
         counts too, as does a file that is mounted by itself although git ignores it."""
-        known = dict(self._list_private_files(production)) | dict(self._list_private_files(self._sources))
+        known = dict(
+            entry for sources in (*originals, self._sources) for entry in self._list_private_files(sources)
+        )
         shipped = local_files.list_shipped(files)
         contexts = (context for build in self._builds for _, context in local_files.list_contexts(build))
         nearby = (
