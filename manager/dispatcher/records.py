@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import replace
 
 from manager.core.planner import Transaction
+from manager.data.restore_points.removal import delete_volume
 from manager.dispatcher import registration
 from manager.dispatcher.clones import with_clone_finding
 from manager.mounts import replica_volumes
@@ -11,6 +12,7 @@ from manager.mounts.mount_contents import record_contents
 from manager.mounts.volume_affinity import local_volumes
 from manager.networks.data_path import addressing, claims
 from manager.nodes.survivors import keep_survivors
+from manager.stacks.purging import is_purged
 from pyswarm.api import SessionRequest
 from pyswarm.errors import PermissionDenied, Removed
 from pyswarm.objects import (
@@ -148,6 +150,8 @@ def report(tx: Transaction, updates: Iterable[TaskStatusUpdate], peer: Peer) -> 
             # In the same transaction, so that no successor is created or placed without them.
             for volume in replica_volumes.new_records(tx.view, reported, task.status.written_volumes):
                 tx.put(volume)
+                if is_purged(tx.view, task):
+                    delete_volume(tx, volume)
             for volume in replica_volumes.changed_files(tx.view, reported):
                 tx.put(volume)
             # From its first start on, a volume may have data that an empty directory must not stand in for.

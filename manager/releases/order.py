@@ -126,7 +126,7 @@ def note_last_images(tx: Transaction, stack: str) -> None:
 
 def note_purge(tx: Transaction, stack: str) -> None:
     order = of_stack(tx.view, stack)
-    tx.put(replace(order, purged_images=order.last_images))
+    tx.put(replace(order, purged_images=order.last_images, purged_at=tx.now))
 
 
 def note_abandoned(tx: Transaction, stack: str) -> None:

@@ -69,11 +69,11 @@ class ValueFilter:
         self._new: dict[str, str] = {}
 
         sources = content.sources or StackSources()
-        generated = (
-            self._variables.get(name, "") for name in sources.recipe_variables + sources.generated_variables
-        )
+        names = sources.recipe_variables + sources.generated_variables
+        self._generated = {value for name in names if (value := self._variables.get(name))}
+        self._words -= self._generated  # a setting may have one, such as a hidden path
         passwords = (v for name, v in (*env, *self._variables.items()) if _PASSWORD_NAME.fullmatch(name))
-        self._renew_passwords({*secrets, *generated, *passwords})
+        self._renew_passwords({*secrets, *self._generated, *passwords})
         self._replace_variables(written)
 
     def _renew_passwords(self, passwords: Iterable[str]) -> None:
@@ -117,6 +117,8 @@ class ValueFilter:
                 return {key: self._convert_words(text) for key, text in value.items()}
             case str() if is_value:
                 return self._convert_words(value)
+            case str() if any(generated in value for generated in self._generated):
+                return self.replace_known(value)
             case _:
                 return value
 

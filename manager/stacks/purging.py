@@ -5,8 +5,8 @@ from manager.core.state import View
 from manager.stacks.removal import remove, users_of
 from pyswarm.api import DeployAction
 from pyswarm.errors import NotFound, PermissionDenied
-from pyswarm.identity.stack_names import list_holders
-from pyswarm.objects import Object, StackVariables, Volume
+from pyswarm.identity.stack_names import list_holders, stack_of
+from pyswarm.objects import Object, StackOrder, StackVariables, Task, Volume
 from pyswarm.rules.backups.choice import find_last_removal
 from pyswarm.rules.volumes.kept_data import is_kept, is_unfinished, list_ordinary
 from pyswarm.rules.volumes.volume_owners import display_name
@@ -31,6 +31,12 @@ def remove_data(tx: Transaction, stack: str) -> list[DeployAction]:
     for record in _list_variables(tx.view, stack):
         tx.delete(record)
     return [DeployAction(kind="volume", name=display_name(volume), action="remove") for volume in unshared]
+
+
+def is_purged(view: View, task: Task) -> bool:
+    """Return whether the task's stack was removed with its volumes. A task may first write to one as it stops."""
+    order = view.get(StackOrder, stack_of(task))
+    return order is not None and task.meta.created_at < order.purged_at
 
 
 def purge(tx: Transaction, name: str) -> None:

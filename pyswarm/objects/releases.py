@@ -100,6 +100,8 @@ class StackOrder(Message):
     copy: CopySetting = field(default_factory=CopySetting)
     former_copy: CopySetting | None = None
     """The setting of a removed stack whose successor has begun without its data. It returns with that data."""
+    purged_at: float = 0.0
+    """When `stack rm --volumes` last ran."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -17,6 +17,7 @@ from manager.data.volumes.copies import clone_command
 from manager.dispatcher.records import report
 from manager.nodes.changes import volumes_held_by
 from manager.notifications import problems
+from manager.releases import order
 from manager.releases.outcome import Outcome, decide
 from manager.stacks import changes as stack_changes
 from pyswarm.api import DeployRequest
@@ -29,6 +30,7 @@ from pyswarm.rules.services.convergence.deadline import ProgressDeadline
 from pyswarm.rules.tasks.states import running
 from pyswarm.rules.volumes import left_data
 from pyswarm.rules.volumes.data_loss import removal_warnings
+from pyswarm.rules.volumes.kept_data import is_kept
 from pyswarm.specs import STACK_LABEL, Mount, ServiceSpec, UpdateConfig, VolumeSpec, with_container
 from pyswarm.status.codes import Code
 from pyswarm.status.risks import describe_risk
@@ -81,6 +83,23 @@ class Shop(Stage):
     @property
     def mounted(self):
         return [volume_name(task, m) for task in filter(running, self.view.tasks()) for m in mounts_of(task)]
+
+
+@pytest.mark.parametrize("is_purged", [False, True])
+def test_a_volume_that_is_first_written_at_shutdown_shares_the_fate_of_its_stacks_volumes(is_purged):
+    shop = Shop(service())
+    (task,) = shop.view.tasks()
+
+    def remove(tx):
+        stack_changes.remove_stack(tx, "shop")
+        if is_purged:
+            order.note_purge(tx, "shop")
+        status = replace(task.status, written_volumes=("/data",))
+        report(tx, [TaskStatusUpdate(task_id=task.id, status=status)], SimpleNamespace(node_id=task.node_id))
+
+    shop.tick(1)
+    shop.apply(remove)
+    assert [is_kept(volume) for volume in shop.view.volumes()] == [is_purged]
 
 
 @pytest.mark.parametrize(
