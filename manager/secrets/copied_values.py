@@ -45,6 +45,8 @@ _REQUIRED = re.compile(r"\$\{(\w+):?\?")
 _DEFAULT = re.compile(r"\$\{(\w+):?-([^$}]*)\}")
 _REFERENCES = ("labels", "volume_labels", "registry_auth", "bundle")
 """The fields in `VALUES` that the managers and nodes act on, and that no process in a container gets."""
+_FREE_TEXT = ("hostname", "domainname", "dir", "working_dir", "user")
+"""The settings in which the original's viewers read no variable."""
 
 
 class ValueFilter:
@@ -103,6 +105,10 @@ class ValueFilter:
             value = getattr(spec, name)
             if name == "env":
                 changes[name] = tuple(map(self._convert_entry, value))
+            elif name == "hosts":
+                changes[name] = tuple(entry for entry in value if self.replace_known(entry) == entry)
+            elif name in _FREE_TEXT:
+                changes[name] = self.replace_known(value)
             else:
                 changes[name] = self._convert_field(value, is_value=name in values)
         return replace(spec, **changes)
@@ -113,8 +119,8 @@ class ValueFilter:
                 return self.convert_spec(value)
             case tuple():
                 return tuple(self._convert_field(part, is_value=is_value) for part in value)
-            case Mapping() if is_value:
-                return {key: self._convert_words(text) for key, text in value.items()}
+            case Mapping():
+                return {key: self._convert_field(text, is_value=is_value) for key, text in value.items()}
             case str() if is_value:
                 return self._convert_words(value)
             case str() if any(generated in value for generated in self._generated):

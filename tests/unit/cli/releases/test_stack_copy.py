@@ -56,6 +56,9 @@ def shop(swarm, project):
             "A": "as-written",
         },
         command="serve --key=${PAYMENT_KEY} --mode=app-${NODE_ENV}",
+        hostname="${PAYMENT_KEY}",
+        extra_hosts=["${MAILER}=10.0.0.5", "files=10.0.0.6"],
+        tmpfs=["/${SESSION}"],
         ports=["8000:80"],
         volumes=["uploads:/uploads", "/srv/files:/files", "/etc/localtime:/etc/localtime:ro"],
         secrets=["token"],
@@ -109,6 +112,7 @@ def test_a_copy_has_settings_and_passwords_of_its_own_but_no_value_of_the_origin
     assert (web["PAYMENT_KEY"], web["MAIL"]) == ("", "sink")
     assert len(bytes.fromhex(web["SIGN"])) == 16 and len(web["SESSION"]) == len(session)
     assert specs(shop)["probe_web"].task.container.args == ("serve", "--key=", "--mode=app-production")
+    assert specs(shop)["probe_web"].task.container.hosts == ("10.0.0.6 files",)
     files = read_files(shop)
     own = [spec for spec in specs(shop).values() if stack_of(spec) == "probe"]
     text = str([*list_texts(own), *files])
