@@ -58,7 +58,6 @@ def shop(swarm, project):
         command="serve --key=${PAYMENT_KEY} --mode=app-${NODE_ENV}",
         hostname="${PAYMENT_KEY}",
         extra_hosts=["${MAILER}=10.0.0.5", "files=10.0.0.6"],
-        tmpfs=["/${SESSION}"],
         ports=["8000:80"],
         volumes=["uploads:/uploads", "/srv/files:/files", "/etc/localtime:/etc/localtime:ro"],
         secrets=["token"],
