@@ -93,7 +93,7 @@ def test_a_stack_is_restored_from_the_shown_plan_and_that_is_undone(released, tm
         check(page, "moments")
         check_on_phone(page, "moments")
 
-        items.last.get_by_role("button").click()
+        items.last.get_by_role("button", name="Restore").click()
         field = dialog.get_by_label(f"Time in {ZONE}")
         expect(field).to_have_value("2023-11-15 07:23:20 +09:00")
         field.fill(MARKUP)

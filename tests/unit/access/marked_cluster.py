@@ -125,8 +125,8 @@ class MarkedCluster(Cluster):
         admin = self.callers["admin"].api
         lent = specs.VolumeSpec(name="shop_lent", labels=SHOP | {LENT_TO: "*"})
         await admin.unary(methods.CREATE, api.CreateRequest(spec=api.SpecBox(volume=lent)))
-        await admin.unary(methods.DEPLOY, _marked_stack())
-        await admin.unary(methods.DEPLOY, _sharing_stack())
+        for stack in _marked_stack(), _sharing_stack():
+            await admin.unary(methods.DEPLOY, replace(stack, accepted_risks=("foreign-volume-written",)))
         for spec in _outsider(), *(_outsider(name, publishing(port)) for name, port in PLAIN_NAMES.items()):
             await admin.unary(
                 methods.CREATE, api.CreateRequest(spec=api.SpecBox(service=spec), resolve_image="never")
