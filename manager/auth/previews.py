@@ -60,6 +60,8 @@ def check(view: View, changed: Changed) -> None:
     before, after = changed.before, changed.after
     if not isinstance(after, (Service, Network, Volume, Secret, Config)):
         return
+    if before is None and isinstance(after, Volume) and after.original:
+        return  # the managers label the restore point of a removed volume
     preview = view.stack(stack_of(after)).preview
     if preview is None or (isinstance(before, type(after)) and before.spec == after.spec):
         return

@@ -280,7 +280,8 @@ def test_a_copy_is_listed_kept_and_removed_whole(shop):
     copy(shop)
 
 
-def test_a_copy_gets_the_data_of_an_anonymous_volume_on_its_services_node(swarm, project):
+@pytest.mark.parametrize("saves_at_stop", [False, True])
+def test_a_copy_gets_the_data_of_an_anonymous_volume_on_its_services_node(swarm, project, saves_at_stop):
     node, ready = "z" * 25, next(node for node in NODES if node.status.state == NodeState.READY)
     swarm._call(lambda tx: tx.put(replace(ready, id=node, meta=Meta())))
     cache = service(volumes=["/data"], deploy={"placement": {"constraints": [f"node.id=={node}"]}})
@@ -289,12 +290,16 @@ def test_a_copy_gets_the_data_of_an_anonymous_volume_on_its_services_node(swarm,
     report_content(swarm, "shop_cache", "/data", written_volumes=("/data",))
     mark_stored(swarm)
     copy(swarm)
+    if saves_at_stop:
+        copy(swarm, "start")
     plan = ask(swarm, lambda client: client.plan_refresh(PlanRefreshRequest(stack="probe", source="shop")))
     [name] = (volume.name for volume in plan.volumes)
     request = ReplacementRequest(id="first000", stack="probe")
     begin = replace(request, action="begin", volumes=(name,), source_stack="shop")
     ask(swarm, lambda client: client.replacement(begin))
     swarm.wait_for(lambda view: view.by_name(Volume, name).replacement.state == "open" or None)
+    if saves_at_stop:
+        report_content(swarm, "probe_cache", "/data", written_volumes=("/data",))
     commit = replace(request, action="commit", accepted_risks=(ALL_RISKS,))
     ask(swarm, lambda client: client.replacement(commit))
     volume = swarm.objects(lambda view: view.by_name(Volume, name))
