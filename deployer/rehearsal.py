@@ -41,7 +41,7 @@ async def rehearse(client: Client, release: DeployRequest, on_event: events.List
     try:
         plan = await plan_copy(client, replace(request, release=release))
         for text in plan.left_out:
-            on_event(events.Notice(f"in the rehearsal, {text}"))
+            on_event(events.Notice(f"in the rehearsal, {text}", "note"))
         async with _filled_copy(client, request, on_event):
             started = await client.copy_stack(replace(request, action="start", release=release))
             revision = await _follow(client, started, stack, on_event)

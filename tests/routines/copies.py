@@ -52,7 +52,7 @@ def bring_back_rows(shop: Project) -> None:
         "orders": "shop_order",
         "customer <> 42": "name not like $$lost-%$$",
     }
-    copy, select, insert, remove = shop.commands("A temporary copy", names, _GUIDE)
+    copy, select, insert, remove, *_ = shop.commands("A temporary copy", names, _GUIDE)
     with aftermath.expecting_no_mail_from_copies(shop), leftovers.expecting_none(shop, "probe"):
         shop.run(copy)
         assert _running_services(shop, "probe") == {"db"}
@@ -75,6 +75,7 @@ def rehearse_migration(shop: Project) -> None:
     also mails the customers."""
     app = shop_of(shop)
     shop.allowed.no_request_fails = True
+    shop.may_warn("report is left out")
     (rehearse,) = manual.prompted_commands("Trying a release first", RELEASES_GUIDE)
     old_version, before = shop.about()["version"], shop.lab.state()
 
