@@ -8,6 +8,7 @@ from abc import abstractmethod
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
+from string.templatelib import Template
 from typing import Any, Concatenate
 lazy import asyncio
 lazy import tempfile
@@ -16,8 +17,10 @@ import click
 
 from cli.consent import with_consent
 from cli.lazy import option_set
+from cli.reply import current_reply, wants_json
 from pyswarm.contexts.endpoint import Endpoint
 from pyswarm.errors import NoSuchObject, PyswarmError, Unavailable, Unreachable
+from pyswarm.next_steps import advised, steps_of
 from pyswarm.plumbing.clock import Clock
 from pyswarm.transport.started_work import StartedWork
 lazy from cli import local_agent
@@ -254,38 +257,34 @@ class App:
                 raise explain(error, client.target, self.endpoint.root_ca if self.endpoint else "") from None
 
 
-def connected[**P](
-    command: Callable[Concatenate[Client, P], Awaitable[None]],
-) -> Callable[P, None]:
+def connected[**P, T](command: Callable[Concatenate[Client, P], Awaitable[T]]) -> Callable[P, T]:
     """Decorate an async command function so that click can call it, with a connected client as its first argument."""
     return _callback(command, App.run)
 
 
-def read_only[**P](
-    command: Callable[Concatenate[Client, P], Awaitable[None]],
-) -> Callable[P, None]:
+def read_only[**P, T](command: Callable[Concatenate[Client, P], Awaitable[T]]) -> Callable[P, T]:
     """Decorate a read-only async command like `connected`, but with a faster start (see `App.run_sync`)."""
     return _callback(command, App.run_sync)
 
 
-def works_locally[**P](command: Callable[P, None]) -> Callable[P, None]:
+def works_locally[**P, T](command: Callable[P, T]) -> Callable[P, T]:
     """Mark a command that this machine's agent answers for root if no manager does."""
 
     @functools.wraps(command)
-    def callback(*args: P.args, **kwargs: P.kwargs) -> None:
+    def callback(*args: P.args, **kwargs: P.kwargs) -> T:
         current_app().works_locally = True
-        command(*args, **kwargs)
+        return command(*args, **kwargs)
 
     return callback
 
 
-def frees_space[**P](command: Callable[P, None]) -> Callable[P, None]:
+def frees_space[**P, T](command: Callable[P, T]) -> Callable[P, T]:
     """Mark a command for which this machine's manager gets the disk reserve if its disk is full."""
 
     @functools.wraps(command)
-    def callback(*args: P.args, **kwargs: P.kwargs) -> None:
+    def callback(*args: P.args, **kwargs: P.kwargs) -> T:
         current_app().frees_space = True
-        command(*args, **kwargs)
+        return command(*args, **kwargs)
 
     return callback
 
@@ -307,28 +306,28 @@ async def _resolve_arguments(client: Client, values: Mapping[str, Any]) -> dict[
     return resolved
 
 
-def resolves_names[**P](command: Callable[P, None]) -> Callable[P, None]:
+def resolves_names[**P, T](command: Callable[P, T]) -> Callable[P, T]:
     """Look up the `ResolvedParameter`s of a command that connects by itself, as `connected` does."""
 
     @functools.wraps(command)
-    def callback(*args: P.args, **kwargs: P.kwargs) -> None:
-        resolved: Callable[..., None] = command
-        resolved(*args, **current_app().run(lambda client: _resolve_arguments(client, kwargs)))
+    def callback(*args: P.args, **kwargs: P.kwargs) -> T:
+        resolved: Callable[..., T] = command
+        return resolved(*args, **current_app().run(lambda client: _resolve_arguments(client, kwargs)))
 
     return callback
 
 
-def _callback[**P](
-    command: Callable[Concatenate[Client, P], Awaitable[None]],
-    run: Callable[[App, Callable[[Client], Awaitable[None]]], None],
-) -> Callable[P, None]:
+def _callback[**P, T](
+    command: Callable[Concatenate[Client, P], Awaitable[T]],
+    run: Callable[[App, Callable[[Client], Awaitable[T]]], T],
+) -> Callable[P, T]:
     @functools.wraps(command)
-    def callback(*args: P.args, **kwargs: P.kwargs) -> None:
-        async def work(client: Client) -> None:
-            resolved: Callable[..., Awaitable[None]] = command
-            await resolved(client, *args, **await _resolve_arguments(client, kwargs))
+    def callback(*args: P.args, **kwargs: P.kwargs) -> T:
+        async def work(client: Client) -> T:
+            resolved: Callable[..., Awaitable[T]] = command
+            return await resolved(client, *args, **await _resolve_arguments(client, kwargs))
 
-        run(current_app(), work)
+        return run(current_app(), work)
 
     return callback
 
@@ -353,18 +352,22 @@ def warn_of_ignored(machine: str, flags: Sequence[str]) -> None:
         warn(f"warning: {machine} is already a node, and keeps its settings: not applying {' '.join(flags)}")
 
 
-def warn(text: str) -> None:
+def warn(text: str | Template) -> None:
     """Print one line to standard error."""
-    click.echo(text, err=True)
+    line = advised(text)
+    current_reply().next_steps.extend(steps_of(line))
+    click.echo(line, err=True)
 
 
-def show_warning(text: str) -> None:
-    warn(f"warning: {text}")
+def show_warning(text: str | Template) -> None:
+    warning = advised(text)
+    current_reply().warnings.append(warning)
+    warn("warning: " + warning)
 
 
 def is_terminal() -> bool:
     """Return whether standard output is a terminal that can be redrawn."""
-    return os.isatty(1) and os.environ.get("TERM", "dumb") != "dumb"
+    return os.isatty(1) and not wants_json() and os.environ.get("TERM", "dumb") != "dumb"
 
 
 filter_option = click.option(

@@ -10,7 +10,7 @@ from typing import Any, TypedDict
 
 import click
 
-from cli.app import warn
+from cli.app import show_warning
 from cli.lazy import option_set
 from cli.parsing import text_input
 from pyswarm.errors import Invalid
@@ -181,7 +181,7 @@ def warnings_of(project: Project, specs: StackSpecs, strict: bool) -> list[Probl
 def show_warnings(warnings: Sequence[Problem]) -> None:
     """Print each warning on its own line to standard error."""
     for warning in warnings:
-        warn(f"warning: {warning}")
+        show_warning(str(warning))
 
 
 def rendered(model: object, format: str | None) -> str:

@@ -8,6 +8,7 @@ from dataclasses import replace
 import click
 
 from cli.lazy import option_set
+from cli.reply import can_ask, current_reply
 lazy from pyswarm.api import ALL_RISKS
 lazy from pyswarm.client import Client
 lazy from pyswarm.objects import Reason
@@ -112,21 +113,30 @@ def confirm_plan(client: Client, risks: Sequence[Reason]) -> None:
 
 def confirm_loss(warnings: Sequence[str], *, force: bool) -> None:
     """Print what a command puts at risk. At a terminal, ask whether to continue unless `force` is set."""
+    current_reply().warnings.extend(warnings)
     for text in warnings:
         click.echo(f"warning: {text}", err=True)
-    if warnings and not force and sys.stdin.isatty():
+    if warnings and not force and can_ask():
         click.confirm("Are you sure you want to continue?", abort=True, err=True)
 
 
 def _has_terminal() -> bool:
-    return sys.stdin.isatty() and sys.stderr.isatty()
+    return can_ask() and sys.stderr.isatty()
 
 
 def _ask(risks: Sequence[Reason]) -> None:
     confirm_loss([text_before_change(risk) for risk in risks], force=False)
 
 
+def show_risks(risks: Sequence[Reason]) -> None:
+    """Print the risks of a change that is only planned."""
+    current_reply().risks.extend(risks)
+    for risk in risks:
+        click.echo(f"warning: {risk.text}", err=True)
+
+
 def _warn(risks: Sequence[Reason]) -> None:
+    current_reply().risks.extend(risks)
     for risk in risks:
         if risk.code not in LEFT_DATA:  # reported when the rollout ends, since a rollback may undo it
             click.echo(f"warning: {risk.text}", err=True)

@@ -3,6 +3,7 @@
 import click
 
 from cli.app import App
+from pyswarm.next_steps import advised
 from pyswarm.transport.started_work import StartedWork
 
 
@@ -11,7 +12,7 @@ def interrupt_note(app: App) -> str | None:
     if work is None or app.omits_interrupt_note:
         return None
     continues = "continues" if app.started_work.is_accepted else "may continue"
-    return f"Interrupted. The {work.name} {continues} in the cluster: {work.advice}."
+    return advised(t"Interrupted. The {work.name} {continues} in the cluster: {work.advice}.")
 
 
 def omit_interrupt_note() -> None:

@@ -1,7 +1,7 @@
 """Lazy command groups, which know each command's name and one-line help and import the command only when it is used."""
 
 import importlib
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import islice
 from typing import Any, cast
@@ -30,6 +30,23 @@ ALIASES: Mapping[str, str] = {"list": "ls", "remove": "rm"}
 _GLOBAL_PROJECT = "pyswarm.project.global"
 """Key in click's `Context.meta`: the value of `pyswarm -p`, until a command has taken it."""
 _BOOLEANS = {"true": True, "t": True, "1": True, "false": False, "f": False, "0": False}
+_INVOCATION = "pyswarm.invocation"
+
+
+@dataclass(slots=True)
+class Invocation:
+    """The command that a command line has led to so far, with the words that follow its name."""
+
+    path: str
+    """Such as `stack env set`."""
+    command: click.Command
+    args: Sequence[str]
+    params: Mapping[str, object] | None = None
+    """The values that a command of pyswarm's own has parsed."""
+
+
+def find_invocation(ctx: click.Context) -> Invocation:
+    return ctx.meta.setdefault(_INVOCATION, Invocation("", ctx.command, ()))
 
 
 class OmissibleArgument(click.Argument):
@@ -142,6 +159,8 @@ class LazyGroup(GoCommand, click.Group):
     def resolve_command(
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:
+        invocation = find_invocation(ctx)
+        invocation.args = tuple(args)
         try:
             name, command, rest = super().resolve_command(ctx, args)
         except click.UsageError as error:
@@ -151,7 +170,10 @@ class LazyGroup(GoCommand, click.Group):
             raise click.UsageError(
                 f"{error.message.partition(' Did you mean')[0]} Did you mean {suggestion!r}?", ctx
             ) from None
-        return name, command, [*_project_option(ctx, command, args[0]), *rest]
+        rest = [*_project_option(ctx, command, args[0]), *rest]
+        if command is not None:
+            ctx.meta[_INVOCATION] = Invocation(f"{invocation.path} {name}".strip(), command, tuple(rest))
+        return name, command, rest
 
     def _suggestion(self, ctx: click.Context, args: list[str]) -> str | None:
         """Return a "did you mean" suggestion when `args` starts with an unknown command name, or None if there is

@@ -1,16 +1,11 @@
-"""The `pyswarm` root command: global options, error output and exit codes.
+"""The `pyswarm` root command: its subcommands and global options, and the program's entry point."""
 
-Exit codes: 0 for success, 1 for an error, 2 for incorrect usage, 130 for an interrupt. `exec` and `run` exit with the
-code of their command."""
-
-import errno
 import os
 import sys
 from collections.abc import Sequence
 from pathlib import Path
 from typing import NoReturn
 lazy import logging
-lazy import traceback
 
 import click
 
@@ -21,8 +16,7 @@ from pyswarm import __version__
 from pyswarm.transport.congestion import BULK_SOCKETS
 lazy from cli.app import DEFAULT_RUN_DIR, DEFAULT_STATE_DIR, App
 lazy from cli.interrupts import interrupt_note
-lazy from cli.output.errors import error_line
-lazy from pyswarm.errors import PyswarmError
+lazy from cli.output.answers import report
 lazy from pyswarm.host import nodeconfig
 
 _EVERYDAY, _NOUNS = "Everyday Commands", "Management Commands"
@@ -150,15 +144,15 @@ class _Root(LazyGroup):
         return super().parse_args(ctx, args)
 
     def invoke(self, ctx: click.Context) -> object:
-        """Run the command. If it is interrupted, say which of its work goes on."""
+        """Run the command, and report its error. If it is interrupted, say which of its work goes on."""
         try:
             return super().invoke(ctx)
-        except click.Abort, KeyboardInterrupt:
-            note = interrupt_note(ctx.ensure_object(App))
-            if note is None:
-                raise
-            click.echo(f"\n{note}", err=True)
-            ctx.exit(130)
+        except click.exceptions.Exit, BrokenPipeError:
+            raise
+        except (click.Abort, KeyboardInterrupt) as interrupt:
+            return report(ctx, interrupt, interrupt_note(ctx.ensure_object(App)) or "")
+        except Exception as error:
+            return report(ctx, error)
 
     def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         if not ctx.meta.get(_BRIEF):
@@ -243,9 +237,6 @@ def run(args: Sequence[str], obj: object = None) -> int:
     except click.UsageError as error:
         error.show()
         return 2
-    except click.ClickException as error:
-        error.show()
-        return 1
     except click.Abort, KeyboardInterrupt:
         click.echo(err=True)
         return 130
@@ -254,46 +245,6 @@ def run(args: Sequence[str], obj: object = None) -> int:
         # when it flushes at exit.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return 1
-    except Exception as error:
-        return _report_error(error, debug="-D" in args or "--debug" in args)
-
-
-_DISK_ERRORS = {
-    errno.ENOSPC: ": free some space and try again",
-    errno.EROFS: ": check the kernel log (`dmesg`), repair the disk and mount it again",
-}
-"""Hints for errors caused by the disk rather than by pyswarm."""
-
-
-_PERMISSION_ERRORS = (errno.EACCES, errno.EPERM)
-
-
-def _report_error(error: Exception, debug: bool) -> int:
-    """Print an error to standard error and return the exit code. An unexpected exception is printed with its class
-    name."""
-    if debug:
-        traceback.print_exception(error)
-    for cause in _flatten(error):
-        if isinstance(cause, PyswarmError):
-            click.echo(error_line(cause), err=True)
-        elif isinstance(cause, OSError):
-            where, hint = (
-                (f"{cause.filename}: " if cause.filename else ""),
-                ": this needs root, try again with sudo"
-                if cause.errno in _PERMISSION_ERRORS and os.geteuid() != 0
-                else _DISK_ERRORS.get(cause.errno or 0, ""),
-            )
-            click.echo(f"Error: {where}{cause.strerror or cause}{hint}", err=True)
-        else:
-            text = f"Error: {type(cause).__name__}: {cause} (a bug in pyswarm; --debug shows where)"
-            click.echo(text, err=True)
-    return 1
-
-
-def _flatten(error: BaseException) -> list[BaseException]:
-    if isinstance(error, BaseExceptionGroup):
-        return [leaf for each in error.exceptions for leaf in _flatten(each)]
-    return [error]
 
 
 if __name__ == "__main__":

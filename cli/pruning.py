@@ -51,8 +51,8 @@ async def show_undo(client: Client, removed: Collection[str]) -> None:
     if names := sorted({name for point in kept if (name := point.spec.labels[KEPT_OF]) in removed}):
         name = names[0] if len(names) == 1 else "VOLUME"
         warn(
-            f"The data stays for seven days: `pyswarm volume restore {name}` brings it back, and "
-            f"`pyswarm volume purge {name}` frees its space now."
+            t"The data stays for seven days: `pyswarm volume restore {name}` brings it back, and "
+            t"`pyswarm volume purge {name}` frees its space now."
         )
 
 

@@ -3,8 +3,9 @@
 import asyncio
 from collections.abc import AsyncGenerator, Collection, Sequence
 from contextlib import asynccontextmanager, suppress
+from typing import TypedDict
 
-from cli.app import current_app, warn
+from cli.app import current_app, show_warning, warn
 from pyswarm.errors import PyswarmError
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import NodeState, Preview
@@ -15,6 +16,11 @@ lazy from pyswarm.api import RemoveStackRequest
 lazy from pyswarm.client import Client
 
 _POLL, _DATA_WAIT = 0.2, 60.0
+
+
+class Removed(TypedDict):
+    removed: Sequence[str]
+    """The stacks. One that did not exist is left out."""
 
 
 @asynccontextmanager
@@ -32,7 +38,7 @@ async def reporting_kills(client: Client, stacks: Collection[str]) -> AsyncGener
                     continue
                 if ended_at(task) >= began_at and (kill := describe_kill(task)):
                     reported.add(task.service_id)
-                    warn(f"warning: {kill_warning(task.service_name, kill)}")
+                    show_warning(f"{kill_warning(task.service_name, kill)}")
 
     async with run_concurrently(report()):
         yield

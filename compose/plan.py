@@ -7,7 +7,7 @@ dry run (`stack plan`), and shows any drift between the Compose file and the run
 import json
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Literal
+from typing import Literal, NotRequired, TypedDict
 
 lazy import networkx as nx
 
@@ -544,34 +544,71 @@ def _dns_action(records: PlannedRecords) -> tuple[Action, str]:
     return "create" if records.action == "create" else "unchanged", ""
 
 
-def _dns_json(records: PlannedRecords) -> dict[str, object]:
+class FieldDocument(TypedDict):
+    path: str
+    old: object
+    new: object
+
+
+class ChangeDocument(TypedDict):
+    action: str
+    kind: str
+    name: str
+    id: str
+    reason: str
+    fields: Sequence[FieldDocument]
+    sentences: Sequence[str]
+    unknown: Sequence[str]
+    pause: NotRequired[str]
+
+
+class RecordsDocument(TypedDict):
+    action: str
+    name: str
+    reason: str
+    addresses: Sequence[str]
+
+
+class PlanDocument(TypedDict):
+    stack: str
+    waves: Sequence[Sequence[ChangeDocument]]
+    counts: Mapping[Action, int]
+    dns_records: NotRequired[Sequence[RecordsDocument]]
+
+
+def describe_plan(plan: StackPlan) -> PlanDocument:
+    """Return the plan as data for JSON."""
+    waves = [[_describe_change(change) for change in wave] for wave in plan.waves]
+    document = PlanDocument(stack=plan.stack, waves=waves, counts=plan.counts())
+    if plan.dns_records:
+        document["dns_records"] = [_describe_records(records) for records in plan.dns_records]
+    return document
+
+
+def _describe_change(change: Change) -> ChangeDocument:
+    document = ChangeDocument(
+        action=change.action,
+        kind=change.kind,
+        name=change.name,
+        id=change.id,
+        reason=change.reason,
+        fields=[FieldDocument(path=item.path, old=item.old, new=item.new) for item in change.fields],
+        sentences=sentences(change.fields),
+        unknown=change.unknown,
+    )
+    if change.pause:
+        document["pause"] = change.pause
+    return document
+
+
+def _describe_records(records: PlannedRecords) -> RecordsDocument:
     action, reason = _dns_action(records)
     addresses = () if action == "keep" else records.addresses
-    return {"action": action, "name": records.host, "reason": reason, "addresses": addresses}
+    return RecordsDocument(action=action, name=records.host, reason=reason, addresses=addresses)
 
 
 def render_json(plan: StackPlan) -> str:
-    """Render the plan as JSON: `{"stack", "waves": [[{"action", "kind", "name", "fields", ...}]], "counts"}`.
-    A plan with DNS records also has `"dns_records": [{"action", "name", "reason", "addresses"}]`."""
-    waves = [
-        [
-            {
-                "action": change.action,
-                "kind": change.kind,
-                "name": change.name,
-                "id": change.id,
-                "reason": change.reason,
-                "fields": [{"path": item.path, "old": item.old, "new": item.new} for item in change.fields],
-                "sentences": sentences(change.fields),
-                "unknown": list(change.unknown),
-                **({"pause": change.pause} if change.pause else {}),
-            }
-            for change in wave
-        ]
-        for wave in plan.waves
-    ]
-    dns = {"dns_records": [*map(_dns_json, plan.dns_records)]} if plan.dns_records else {}
-    return json.dumps({"stack": plan.stack, "waves": waves, "counts": plan.counts(), **dns}, indent=2) + "\n"
+    return json.dumps(describe_plan(plan), indent=2) + "\n"
 
 
 def render_dot(plan: StackPlan) -> str:

@@ -29,6 +29,8 @@ lazy from pyswarm.client import Client
 class RehearsalFailed(NotConverged):
     """The release has failed on the copy, or the copy could not be made. The stack is unchanged."""
 
+    error_code = "rehearsal-failed"
+
 
 async def rehearse(client: Client, release: DeployRequest, on_event: events.Listener) -> events.Rehearsed:
     """Migrate and start a copy of the stack with this release, and check its domains.

@@ -12,6 +12,7 @@ from deployer.pre_deploy import follow_commands
 from pyswarm.api import DeployResponse
 from pyswarm.errors import PyswarmError
 from pyswarm.identity.stack_names import stack_filter, stack_of
+from pyswarm.next_steps import advised, join_advice
 from pyswarm.objects import StackRevision
 from pyswarm.plumbing.clock import SystemClock
 from pyswarm.plumbing.concurrency import run_concurrently
@@ -70,7 +71,7 @@ class Rollout:
         async with self._time_limit(revision, progress):
             revision = await self._outcome(await self._pre_deploy(revision, response), progress)
         if revision.state != "succeeded":
-            raise await self._failure(revision, progress.latest)
+            raise (await self._failure(revision, progress.latest)).of(revision)
 
     async def follow_edit(self, revision: StackRevision, waited: float) -> None:
         """Wait for the outcome of an edit whose service has converged, which took `waited` seconds of the timeout.
@@ -110,10 +111,10 @@ class Rollout:
                 continues(revision.stack),
             )
             full, brief = (
-                "\n".join((headline, *lagging_lines(progress.latest, brief=brief), *next_steps))
+                join_advice("\n", (headline, *lagging_lines(progress.latest, brief=brief), *next_steps))
                 for brief in (False, True)
             )
-            raise NotConverged(full).abridged(brief) from None
+            raise NotConverged(full).abridged(brief).of(revision) from None
 
     async def _pre_deploy(self, revision: StackRevision, response: DeployResponse | None) -> StackRevision:
         ended = await follow_commands(self.client, revision, self.on_event)
@@ -155,8 +156,8 @@ class Rollout:
         if revision.state == "superseded":
             successor = next((r.number for r in history if r.number > revision.number), revision.number + 1)
             return NotConverged(
-                f"revision {revision.number} of stack {stack} was replaced by revision {successor} before it had "
-                f"converged: see `pyswarm stack history {stack}`"
+                t"revision {revision.number} of stack {stack} was replaced by revision {successor} before it had "
+                t"converged: see `pyswarm stack history {stack}`"
             )
         causes = [cause for service in services for cause in service.causes]
         if revision.rolled_back_by:
@@ -165,15 +166,13 @@ class Rollout:
         else:
             ending = rollback_hint(revision, history)
         full = releases.explained(revision, lagging_lines(services))
-        error = NotConverged("\n".join(filter(None, (full, advice_for(revision), ending))))
+        error = NotConverged(join_advice("\n", (full, advice_for(revision), ending)))
         failure = revision.reason
         if failure is None or not (cause := reported_as(failure.argument("service"), failure, causes)):
             return error
         unseen = replace(revision, output="") if cause.log else revision
         brief = releases.explained(unseen, summary=summarize_failure(revision, cause))
-        return error.abridged(
-            "\n".join(filter(None, (brief, skip_hint(revision), data_hint(revision), ending)))
-        )
+        return error.abridged(join_advice("\n", (brief, skip_hint(revision), data_hint(revision), ending)))
 
     async def _rollback(self, failed: StackRevision) -> str:
         """Wait for a failed revision's rollback, and return the line that gives its outcome."""
@@ -183,7 +182,7 @@ class Rollout:
         text = f"The stack was rolled back to revision {rollback.restores}"
         if rollback.state == "succeeded":
             return text
-        return "\n".join(filter(None, (f"{text}, but {releases.explained(rollback)}", skip_hint(rollback))))
+        return join_advice("\n", (f"{text}, but {releases.explained(rollback)}", skip_hint(rollback)))
 
     async def _service_ids(self, stack: str, names: Sequence[str]) -> list[str]:
         services = await self.client.services([stack_filter(stack)])
@@ -205,9 +204,9 @@ async def assess_stack(client: Client, stack: str) -> list[Progress]:
 
 def continues(stack: str) -> str:
     """Return the advice for a user who no longer waits for a deploy."""
-    return (
-        f"The managers continue the deploy: see `pyswarm stack history {stack}`, or stop it with "
-        f"`pyswarm stack cancel {stack}`."
+    return advised(
+        t"The managers continue the deploy: see `pyswarm stack history {stack}`, or stop it with "
+        t"`pyswarm stack cancel {stack}`."
     )
 
 
@@ -269,4 +268,4 @@ class _ProgressEvents:
         for text in warnings(found):
             self.on_event(events.Notice(text))
         for name in (service.name for service in found if service.verdict != "stable"):
-            self.on_event(events.Notice(f"service {name} is not healthy: see `pyswarm why {name}`"))
+            self.on_event(events.Notice(advised(t"service {name} is not healthy: see `pyswarm why {name}`")))

@@ -1,14 +1,26 @@
 """The exception hierarchy: one root, and a subclass for each way in which the caller can react.
 
 A message names the object, the problem and the fix. gRPC codes, HTTP codes and exit codes are each mapped from the
-class in one place (`pyswarm.transport.rpc`, `engine_api.structs`, `cli.main`)."""
+class in one place (`pyswarm.transport.rpc`, `engine_api.structs`, `cli.output.errors`)."""
 
 from collections.abc import Iterable, Mapping, Sequence
+from string.templatelib import Template
 from typing import NamedTuple
+
+from pyswarm.next_steps import advised, select_shown, steps_of
 
 
 class PyswarmError(Exception):
     """The base class of every error that pyswarm raises deliberately. `str(error)` is the message for the user."""
+
+    error_code = "failed"
+    """The name by which programs know this kind of error. It never changes."""
+    next_steps: tuple[str, ...] = ()
+
+    def __init__(self, *args: object) -> None:
+        """A message that is a template string gives the error its `next_steps`."""
+        super().__init__(*(advised(arg) if isinstance(arg, Template) else arg for arg in args))
+        self.next_steps = steps_of(*self.args)
 
     def __format__(self, spec: str) -> str:
         return format(str(self), spec)  # the message may be a `Phrase`, which guards its references
@@ -16,6 +28,8 @@ class PyswarmError(Exception):
 
 class Invalid(PyswarmError):
     """The request or file is invalid, and will fail again until the caller corrects it."""
+
+    error_code = "invalid"
 
 
 FieldPath = tuple[str | int, ...]
@@ -29,6 +43,8 @@ def path_text(path: FieldPath) -> str:
 
 class NoSpace(Invalid):
     """The node's disk has no room for the operation."""
+
+    error_code = "no-space"
 
 
 class FieldProblem(NamedTuple):
@@ -61,6 +77,8 @@ def invalid_field(path: FieldPath, text: str) -> InvalidFields:
 class NotFound(PyswarmError):
     """The named object does not exist."""
 
+    error_code = "not-found"
+
 
 class NoSuchObject(NotFound):
     """No object of this kind has this name. The command line and the Engine API word this error differently, as
@@ -86,22 +104,32 @@ class Conflict(PyswarmError):
     """The object exists already, is in use, or was changed since it was read. The caller should read it again before
     retrying."""
 
+    error_code = "conflict"
+
 
 class AlreadyExists(Conflict):
     """Another object of the same kind has this name."""
+
+    error_code = "already-exists"
 
 
 class InUse(Conflict):
     """The object cannot be removed because other objects use it."""
 
+    error_code = "in-use"
+
 
 class Unconfirmed(Conflict):
     """The change would lose data or lower a protection, and its request has not accepted that. Nothing was changed."""
 
-    def __init__(self, text: str, names: Sequence[str] = ()) -> None:
+    error_code = "unconfirmed"
+
+    def __init__(self, text: str, names: Sequence[str] = (), risks: Sequence[tuple[str, str]] = ()) -> None:
         super().__init__(text)
         self.names = tuple(names)
         """The risks to accept, as for `Client.accepting`."""
+        self.risks = tuple(risks) or tuple((name, text) for name in names)
+        """The name and the description of each."""
 
 
 def accept_flags(names: Iterable[str]) -> str:
@@ -111,6 +139,8 @@ def accept_flags(names: Iterable[str]) -> str:
 
 class Locked(Conflict):
     """The manager's keys are locked (autolock), so it does nothing until it is unlocked."""
+
+    error_code = "locked"
 
     def __init__(
         self,
@@ -125,6 +155,8 @@ class Locked(Conflict):
 
 class Unavailable(PyswarmError):
     """A component is unreachable or has no leader right now. The same request may succeed later."""
+
+    error_code = "unavailable"
 
 
 class Busy(Unavailable):
@@ -146,6 +178,8 @@ class Outage(Unavailable):
 class Disconnected(Outage):
     """This process has no connection to the server. A request that was under way may have taken effect."""
 
+    error_code = "disconnected"
+
     def __init__(self, text: str = "the connection to the manager was lost") -> None:
         super().__init__(text)
 
@@ -153,13 +187,19 @@ class Disconnected(Outage):
 class Unreachable(Disconnected):
     """This process could not connect to the server."""
 
+    error_code = "unreachable"
+
 
 class Untrusted(Unreachable):
     """The server's certificate is not signed by a trusted root CA."""
 
+    error_code = "untrusted"
+
 
 class PermissionDenied(PyswarmError):
     """The caller's identity does not allow this request."""
+
+    error_code = "permission-denied"
 
 
 class Removed(PermissionDenied):
@@ -192,9 +232,13 @@ class Contested(Unavailable):
 class UnknownRequest(PyswarmError):
     """The manager or node runs an older version, which lacks the method."""
 
+    error_code = "unknown-request"
+
 
 class Fatal(PyswarmError):
     """This process cannot continue, because of corrupt state, a missing program or an unusable machine."""
+
+    error_code = "fatal"
 
 
 class MissingProgram(Fatal):
@@ -212,9 +256,11 @@ def reworded(error: PyswarmError, text: str) -> PyswarmError:
 
     The class's `__init__` is not called, because several classes take arguments other than a message."""
     if isinstance(error, NoSuchObject):
-        return NotFound(text)  # otherwise the message would be rendered from the fields again
-    copy = type(error).__new__(type(error), text)
-    vars(copy).update(vars(error))
+        copy = NotFound(text)  # otherwise the message would be rendered from the fields again
+    else:
+        copy = type(error).__new__(type(error), text)
+        vars(copy).update(vars(error))
+    copy.next_steps = select_shown(text, steps_of(text, error))
     return copy
 
 

@@ -17,6 +17,7 @@ from typing import Any
 
 import click
 import compose_reference
+import json_schema
 
 from cli.main import cli
 from compose import model, shapes
@@ -261,6 +262,7 @@ UPDATERS: Mapping[str, Callable[[str], str]] = {
     "reference/x-pyswarm.md": _between_marks(extension_reference),
     "reference/python-api.md": _between_marks(python_reference),
     "reference/compose-file.md": _between_marks(compose_reference.table),
+    "reference/output.schema.json": lambda _: json_schema.render(),
 }
 """For each page, a function from its text to its up-to-date text."""
 

@@ -6,7 +6,7 @@ from datetime import UTC
 
 import click
 
-from cli.app import warn
+from cli.app import show_warning, warn
 from cli.output.status_line import StatusLine
 from node_admin.backups import services
 from node_admin.backups.new_machine import Report
@@ -107,7 +107,7 @@ def print_report(report: Report) -> None:
     if problems := list_missing(report):
         warn("\n  - ".join(["Not restored:", *problems]))
     if rehearsal.is_rehearsal(report.cluster):
-        warn(f"warning: {rehearsal.WARNING}")
+        show_warning(f"{rehearsal.WARNING}")
 
 
 def list_missing(report: Report) -> list[str]:

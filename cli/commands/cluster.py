@@ -347,8 +347,8 @@ def join(
     app = current_app()
     if app.host.startswith("ssh://"):
         raise Invalid(
-            "`join` only joins the machine that it runs on: to add a remote server, run `pyswarm node add "
-            f"{app.host}`"
+            t"`join` only joins the machine that it runs on: to add a remote server, run `pyswarm node add "
+            t"{app.host}`"
         )
     if flags["token"] == "-":
         flags["token"] = text_input.read_stdin_line().strip()

@@ -10,7 +10,7 @@ from typing import IO
 
 import click
 
-from cli.app import connected, current_app, warn
+from cli.app import connected, current_app, show_warning, warn
 from cli.completers import complete
 from cli.consent import accepts_all_risks, risk_options
 from cli.lazy import GoCommand
@@ -122,7 +122,7 @@ def _confirm(target: Target, replacement: str, *warnings: str) -> None:
     pause = f"{stopped} will stop meanwhile" if target.volume else f"{stopped} will then restart"
     warn(f"{name}: this replaces {replacement}. {pause}, and the present data is kept.")
     for text in warnings:
-        warn(f"warning: {text}")
+        show_warning(text)
     if accepts_all_risks():
         return
     try:

@@ -73,7 +73,7 @@ def _routes(services: Sequence[Service], names: Sequence[str], ui_host: str | No
     for name in map(address, names):
         found = [id for id, route in every.items() if name in (route.host, route.address)]
         if not found:
-            raise NotFound(f"no service has the domain {name}: see `pyswarm domain ls`")
+            raise NotFound(t"no service has the domain {name}: see `pyswarm domain ls`")
         chosen += found
     return tuple(chosen)
 

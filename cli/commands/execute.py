@@ -7,7 +7,7 @@ import termios
 
 import click
 
-from cli.app import App, current_app, warn, works_locally
+from cli.app import App, current_app, show_warning, works_locally
 from cli.completers import complete
 from cli.exec_streams import (
     attach,
@@ -102,7 +102,7 @@ def exec_command(
 
     code = app.run(work)
     if redirected and not (interactive or detach) and _has_unread_input():
-        warn("warning: the command did not get your input: add -i to pass it on")
+        show_warning("the command did not get your input: add -i to pass it on")
     ctx.exit(code)
 
 

@@ -1,18 +1,22 @@
 """`pyswarm logs` and `pyswarm service logs`: the merged logs of a service's tasks, or of one task."""
 
 import sys
+from collections.abc import Mapping
 from dataclasses import replace
-from typing import Any
+from typing import Any, TypedDict
 
 import click
 
-from cli.app import connected, current_app, works_locally
+from cli.app import connected, current_app, show_warning, works_locally
 from cli.completers import complete
-from cli.lazy import GoCommand
+from cli.output.answers import OwnCommand, emit
 from cli.project import SERVICE, TASK, current_project, given_project, name_argument, short_names
+from cli.reply import wants_json
 from pyswarm.api import LogMessage, LogSearch
 from pyswarm.errors import Invalid, NoSuchObject
+from pyswarm.logs.batches import STREAM, TEXT
 from pyswarm.logs.levels import LEVELS
+from pyswarm.logs.ordering import Line
 from pyswarm.logs.search import MAX_CONTEXT, Search
 from pyswarm.logs.time_options import with_times
 from pyswarm.remote.log_lines import Prefix, ShortPrefix, label_lines, log_sources, print_lines
@@ -31,7 +35,17 @@ def parse_tail(text: str) -> int:
     return int(text)
 
 
-@click.command(cls=GoCommand)
+class LogLine(TypedDict):
+    time: str
+    service: str
+    slot: int
+    task: str
+    node: str
+    stream: str
+    text: str
+
+
+@click.command(cls=OwnCommand, events=lambda: LogLine)
 @name_argument(
     "names", (*TASK, "stack"), nargs=-1, metavar="[SERVICE|TASK|STACK]...", shell_complete=complete("service")
 )
@@ -111,10 +125,12 @@ async def show_logs(
     request = replace(
         sources.request(), tasks=tuple(runs), follow=follow, tail=parse_tail(tail), tail_until=bool(until)
     )
-    request = with_times(replace(request, search=search), since, until, timestamps=timestamps, now=now)
+    request = with_times(
+        replace(request, search=search), since, until, timestamps=timestamps or wants_json(), now=now
+    )
+    nodes = {} if raw or no_resolve else {n.id: n.description.hostname for n in await client.nodes()}
     prefix = None
     if not raw:
-        nodes = {} if no_resolve else {n.id: n.description.hostname for n in await client.nodes()}
         slots = max(
             [1, *(service.spec.mode.replicas for service in services), *(task.slot for task in tasks)]
         )
@@ -125,10 +141,26 @@ async def show_logs(
             )
             prefix = ShortPrefix(services, [*tasks, *replicas], nodes)
     async for part in log_parts(client, request):
-        if not isinstance(part, LogMessage):
+        if isinstance(part, LogMessage):
+            if part.warning:
+                show_warning(part.warning)
+        elif wants_json():
+            emit(_describe_line(line, nodes) for line in part)
+        else:
             print_lines(part, label_lines(part, prefix.of if prefix else None, timestamps=timestamps))
-        elif part.warning:
-            click.echo(f"warning: {part.warning}", err=True)
+
+
+def _describe_line(line: Line, nodes: Mapping[str, str]) -> LogLine:
+    time, source, text = line
+    return LogLine(
+        time=f"{time.decode()}Z",
+        service=source.service_name,
+        slot=source.slot,
+        task=source.task_id,
+        node=nodes.get(source.node_id, source.node_id),
+        stream=text[STREAM].decode(),
+        text=text[TEXT].decode(errors="replace"),
+    )
 
 
 def _parse_search(

@@ -185,8 +185,8 @@ async def update(
         await _wait_for_drain(client, found)
     elif drain and drain.moves_volumes:
         warn(
-            "Keep the machine running until its volumes have moved. To wait for that, run "
-            f"`pyswarm node update --availability drain --wait {name}`"
+            t"Keep the machine running until its volumes have moved. To wait for that, run "
+            t"`pyswarm node update --availability drain --wait {name}`"
         )
 
 

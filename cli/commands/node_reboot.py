@@ -52,7 +52,7 @@ async def reboot(
     await request_reboots(client, nodes)
     if any(node.description.hostname == socket.gethostname() for node in nodes):
         warn(
-            "This command ends when this machine reboots. The managers carry on: see `pyswarm status` afterwards."
+            t"This command ends when this machine reboots. The managers carry on: see `pyswarm status` afterwards."
         )
     clock = current_app().clock
     status = StatusLine(sys.stderr, clock)

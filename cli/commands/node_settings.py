@@ -6,7 +6,7 @@ lazy import asyncio
 
 import click
 
-from cli.app import warn
+from cli.app import show_warning, warn
 from cli.lazy import option_set
 from cli.parsing import values
 from pyswarm.errors import Invalid, Locked, PyswarmError, Unavailable
@@ -118,7 +118,7 @@ def _add_and_remove(present: Any, added: Sequence[str], removed: Sequence[str], 
     for each in removed:
         if each.partition("=")[0] not in rows:
             raise Invalid(
-                f"this node has no {flag.replace('_', ' ')} {each!r}: see `pyswarm node inspect --pretty`"
+                t"this node has no {flag.replace('_', ' ')} {each!r}: see `pyswarm node inspect --pretty`"
             )
         del rows[each.partition("=")[0]]
     if isinstance(present, Mapping):
@@ -155,7 +155,7 @@ async def _wait_until_restarted(client: Client, node: Node, old_pids: Mapping[st
             async with asyncio.timeout(POLL_TIMEOUT):
                 serving = (await _settings(client, node, {}))["serving"]
         except Locked as error:  # with autolock, a restarted manager waits for the user
-            warn(f"warning: {error}")
+            show_warning(f"{error}")
             return
         except (PyswarmError, TimeoutError) as error:
             problem = str(error) or "no answer"
@@ -166,8 +166,8 @@ async def _wait_until_restarted(client: Client, node: Node, old_pids: Mapping[st
             problem = f"its {pending[0]} has not restarted"
         if now() >= deadline:
             raise Unavailable(
-                f"the settings are saved, but node {node.description.hostname} does not serve again after "
-                f"{RESTART_TIMEOUT:g} s ({problem}): run `pyswarm doctor` on it"
+                t"the settings are saved, but node {node.description.hostname} does not serve again after "
+                t"{RESTART_TIMEOUT:g} s ({problem}): run `pyswarm doctor` on it"
             )
         await asyncio.sleep(POLL_INTERVAL)
 

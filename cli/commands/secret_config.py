@@ -15,7 +15,7 @@ from cli.app import (
     pretty_option,
     quiet_option,
     read_only,
-    warn,
+    show_warning,
 )
 from cli.commands.relabel import update_command
 from cli.completers import complete
@@ -106,7 +106,7 @@ def _create[T: (Secret, Config)](noun: Noun[T]) -> click.Command:
             )
         spec = noun.spec(name, label, data, driver, template_driver)
         if warning := sops.file_warning("standard input" if file == "-" else file, data):
-            warn(f"warning: {warning}")
+            show_warning(warning)
         click.echo((await client.create(spec)).id)
 
     return driver(create) if noun.kind == "secret" else create

@@ -54,7 +54,7 @@ async def create(client: Client, image: str, **options: Any) -> None:
     _warn_of_unlikely_values(service.spec.domains)
     await converge(client, [service.id], options)
     for note in await anonymous_volume_warnings(client, [service.spec.name]):
-        warn(f"warning: {note}")
+        show_warning(f"{note}")
     await show_addresses(client, [service.spec], wait=not options["detach"], write=warn)
 
 
@@ -71,7 +71,7 @@ def _warn_unpinned(service: Service, options: Mapping[str, Any]) -> None:
 def _warn_of_unlikely_values(routes: Iterable[Route]) -> None:
     for route in routes:
         for warning in unlikely_values.find(unlikely_values.DOMAIN_RULES, route):
-            warn(f"warning: domain {route.address}: {warning.text}")
+            show_warning(f"domain {route.address}: {warning.text}")
 
 
 def _resolve(options: Mapping[str, Any]) -> str:

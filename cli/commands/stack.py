@@ -20,6 +20,8 @@ from cli.app import (
 from cli.completers import complete_stacks
 from cli.consent import risk_options
 from cli.lazy import Entry, LazyGroup
+from cli.output.answers import OwnCommand
+from cli.output.results import Result
 from cli.output.table import Layout, formatted, row, with_more_columns
 from cli.parsing.parameters import DURATION
 from cli.project import DeletedStackArgument, stack_argument
@@ -33,7 +35,7 @@ lazy from cli.commands.service import show_tasks
 lazy from cli.output import rows
 lazy from cli.output.status import service_columns, stack_columns
 lazy from cli.parsing import values
-lazy from cli.removal import fetch_kept, reporting_kills, show_kept, wait_for_data
+lazy from cli.removal import Removed, fetch_kept, reporting_kills, show_kept, wait_for_data
 lazy from cli.summaries import fetch_services, fetch_summaries
 lazy from pyswarm.client import Client
 lazy from pyswarm.docker.gotemplate import Struct
@@ -159,7 +161,7 @@ async def ps(
     await show_tasks(client, tasks, with_health=True, **shown)
 
 
-@stack.command("rm")
+@stack.command("rm", cls=OwnCommand)
 @click.argument(
     "names",
     cls=DeletedStackArgument,
@@ -181,7 +183,7 @@ async def ps(
 @connected
 async def remove(
     client: Client, names: tuple[str, ...], detach: bool, volumes: bool, timeout: float | None
-) -> None:
+) -> Result[Removed]:
     """Remove one or more stacks, and wait until their tasks have stopped.
 
     For seven days, `pyswarm stack restore` brings a stack back."""
@@ -212,3 +214,4 @@ async def remove(
                 await wait_until_gone(client, name, warn, current_app().clock, timeout=timeout)
         for name in previews.keys() & removed:  # only then is its name free again
             await wait_for_data(client, previews[name])
+    return Result(data=Removed(removed=removed))

@@ -90,7 +90,7 @@ async def df(client: Client, format: str, verbose: bool, node: str) -> None:
             warn(f"{title}: to free {human.decimal_size(size)}, run {command}.")
     pruning.print_kept(response.get("images", {}) for response in responses)
     if kept := sum(response.get("restore_points", {}).get("size", 0) for response in responses):
-        warn(f"Restore points use another {human.decimal_size(kept)}: `pyswarm volume purge --all` frees it.")
+        warn(t"Restore points use another {human.decimal_size(kept)}: `pyswarm volume purge --all` frees it.")
     if unfinished := sum(response.get("unfinished", {}).get("size", 0) for response in responses):
         warn(f"Unfinished copies of volumes use another {human.decimal_size(unfinished)}, until they end.")
     if logs := sum(response["logs"]["size"] for response in responses if "logs" in response):

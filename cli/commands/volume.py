@@ -18,6 +18,7 @@ from cli.app import (
     inspect_format_option,
     prune_filter_option,
     quiet_option,
+    show_warning,
     warn,
     works_locally,
 )
@@ -145,7 +146,7 @@ async def create(
             raise
         if not spec.labels.items() <= found.spec.labels.items():
             warn(
-                f"{spec.name}: exists, and keeps its labels: change them with `pyswarm volume update --label-add`"
+                t"{spec.name}: exists, and keeps its labels: change them with `pyswarm volume update --label-add`"
             )
     click.echo(spec.name)
 
@@ -267,7 +268,7 @@ async def update(client: Client, ref: str, node: str | None, label_add: tuple[st
         else:
             warn(f"{found.spec.name}: {_describe_data(current_app(), found, copy)}")
     for notice in left_data.notices(found, {member.id: member for member in nodes}):
-        warn(f"warning: {notice}")
+        show_warning(f"{notice}")
     click.echo(found.spec.name)
 
 
@@ -411,7 +412,7 @@ async def backups(
     Without VOLUME, list those that the nodes have of any volume, including removed and anonymous ones."""
     history = await add_backups(client, await fetch_history(client, ref), node=node, all_stacks=all_stacks)
     if history.warning:
-        warn(f"warning: {history.warning}")
+        show_warning(f"{history.warning}")
 
     def notes(point: VolumePoint) -> Iterator[str]:
         if point.is_latest:

@@ -8,7 +8,7 @@ lazy import logging
 
 import click
 
-from cli.app import warn
+from cli.app import show_warning
 from cli.compose.scope import ComposeCommand, refuse
 from cli.compose_files import (
     PROGRESS_FORMS,
@@ -140,7 +140,7 @@ def compose(
         logging.basicConfig()
         logging.getLogger("deployer.projects").setLevel(logging.DEBUG)
     if parallel != -1:
-        warn("warning: --parallel has no effect: the managers decide what runs in parallel")
+        show_warning("--parallel has no effect: the managers decide what runs in parallel")
     sources = Sources(project_directory=project_directory or workdir, **options)
     store_settings(
         ctx,

@@ -9,7 +9,7 @@ from dataclasses import replace
 
 import click
 
-from cli.app import warn
+from cli.app import show_warning
 from cli.commands import logs as plain
 from cli.compose.display import colour, coloured
 from cli.compose.scope import ComposeCommand, in_project
@@ -78,7 +78,7 @@ class Printer:
             texts = label_lines(part, label, timestamps=self._timestamps, label_first=True)
             print_lines(part, texts, split_streams=self._split_streams)
         elif part.warning:
-            warn(f"warning: {part.warning}")
+            show_warning(f"{part.warning}")
 
 
 class LogFollower:

@@ -387,7 +387,7 @@ class Foreground:
         if not await self._was_stopped():
             return code
         warn(
-            f"Error: {self._service.spec.name} was stopped before it had finished: see `pyswarm events --since 5m`"
+            t"Error: {self._service.spec.name} was stopped before it had finished: see `pyswarm events --since 5m`"
         )
         return code or 1  # many programs exit with 0 on SIGTERM
 

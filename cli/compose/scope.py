@@ -9,7 +9,7 @@ from typing import Any, Concatenate
 
 import click
 
-from cli.app import App, current_app, warn
+from cli.app import App, current_app, show_warning
 from cli.compose import stack_guard
 from cli.compose_files import Sources, explained, settings, show_warnings, warnings_of
 from cli.consent import accept_all_risks
@@ -177,4 +177,4 @@ def refuse(flag: str, reason: str) -> None:
 
 def note(text: str) -> None:
     """Print a warning."""
-    warn(f"warning: {text}")
+    show_warning(text)

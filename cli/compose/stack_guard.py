@@ -5,7 +5,7 @@ Compose's settings, and record no revision to roll back to."""
 
 import click
 
-from cli.app import warn
+from cli.app import show_warning
 from cli.compose_files import settings
 from pyswarm.errors import Conflict
 lazy from deployer.projects.containers import stack_services
@@ -57,7 +57,7 @@ def refuse_stack(scope: Scope) -> None:
     where = f" on {len(nodes)} node{'' if len(nodes) == 1 else 's'}" if nodes else ""
     command = click.get_current_context().command.name or ""
     if settings().allow_stack:
-        warn(f"warning: {name} is a stack{where}: `compose {command}` changes it, and records no revision")
+        show_warning(f"{name} is a stack{where}: `compose {command}` changes it, and records no revision")
         return
     raise Conflict(
         f"{name} is a stack{where}. {_ADVICE.get(command, _UPDATE).format(stack=name)}\n"

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from cli.app import warn, warn_of_ignored
+from cli.app import show_warning, warn, warn_of_ignored
 from cli.consent import confirm_loss
 from cli.machine.unlock_key import read_unlock_key
 from node_admin.initializing import InitOptions, InitResult, create_cluster
@@ -16,7 +16,7 @@ def init(options: InitOptions, flags: Sequence[str] = ()) -> InitResult:
         warn_of_ignored("this machine", flags)
         return recover(options)
     if options.force_new_cluster:
-        warn(f"warning: {options.state_dir} has no cluster to recover: creating an empty one")
+        show_warning(f"{options.state_dir} has no cluster to recover: creating an empty one")
     return create_cluster(options)
 
 

@@ -118,9 +118,9 @@ def _wait_manages(config: NodeConfig) -> None:
 
     if failure := daemons.wait_until(config, show_obstacle_and_check, MANAGER_TIMEOUT):
         raise Unavailable(
-            f"this node has joined, but its manager has not become a voting member ({failure}). "
-            f"It keeps trying; to stop that, run `pyswarm node demote "
-            f"{config.node_id}` on another manager\n{daemons.last_log_lines(config)}"
+            t"this node has joined, but its manager has not become a voting member ({failure}). "
+            t"It keeps trying; to stop that, run `pyswarm node demote "
+            t"{config.node_id}` on another manager\n{daemons.last_log_lines(config)}"
         )
 
 

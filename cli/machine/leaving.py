@@ -88,7 +88,7 @@ def leave(
         config = nodeconfig.load(state)
     except NotFound:
         if actual := nodeconfig.find_state(run):  # its daemons still need `run`
-            raise Conflict(f"{state} has no node: use `pyswarm --state-dir {actual} leave`") from None
+            raise Conflict(t"{state} has no node: use `pyswarm --state-dir {actual} leave`") from None
         if not purge:
             raise
         check_losses(_unchecked_volumes(state, "this machine is in no cluster"))
@@ -217,8 +217,8 @@ def _wait_for_successors(config: NodeConfig) -> list[Node] | None:
     while others and not voters(others):
         if time.monotonic() >= deadline:
             raise Conflict(
-                f"only this manager has the cluster's state: leave when `pyswarm node ls` shows "
-                f"{others[0].hostname_or_id} as Reachable or, to erase the cluster, demote that node first"
+                t"only this manager has the cluster's state: leave when `pyswarm node ls` shows "
+                t"{others[0].hostname_or_id} as Reachable or, to erase the cluster, demote that node first"
             )
         time.sleep(POLL_INTERVAL)
         others = asyncio.run(_other_managers(config)) or others

@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager, closing
 
 import click
 
-from cli.app import current_app, warn
+from cli.app import current_app, show_warning, warn
 from cli.interrupts import omit_interrupt_note
 from cli.output import activity, progress
 from cli.output.status_line import StatusLine
@@ -72,7 +72,9 @@ class _Display:
             case events.Notice(text, level):
                 if level == "warning":
                     self._release()  # a warning may refer to the lines before it
-                warn(f"{level}: {text}")
+                    show_warning(text)
+                else:
+                    warn(t"{level}: {text}")
             case events.BindDecided(path, text, routine):
                 if not routine:
                     self._release()
@@ -107,7 +109,7 @@ class _Display:
             case events.Interrupted(text):
                 self.close()
                 omit_interrupt_note()
-                warn(f"\nInterrupted. {text}")
+                warn(t"\nInterrupted. {text}")
             case events.RollingBack(stack, failed, restores):
                 self.close()
                 warn(f"Revision {failed} failed: rolling {stack} back to revision {restores}")

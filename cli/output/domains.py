@@ -7,6 +7,8 @@ import click
 
 from cli.app import current_app, warn
 from cli.output.wrap import paragraph
+from cli.reply import current_reply
+from pyswarm.next_steps import steps_of
 from pyswarm.rules.domains import descriptions, dns_status, domain_choices
 from pyswarm.status.codes import Code
 from pyswarm.status.notes import select_new
@@ -36,6 +38,8 @@ def explain(*domains: Domain) -> None:
         warn(paragraph(problem if names_itself else f"{subject}: {problem}", rest="  "))
         if remedy:
             warn(paragraph(remedy, "  > ", "    "))
+        current_reply().warnings.append(f"{subject}: {problem}")
+        current_reply().next_steps.extend(steps_of(remedy))
 
 
 def _is_named_by_problem(domain: Domain) -> bool:

@@ -1,24 +1,84 @@
-"""Formats errors for the terminal as Docker's command line does."""
+"""Words errors as Docker's command line does, and says which outcome each is."""
 
+import errno
+import os
 import re
 import sys
 
-from pyswarm.errors import Invalid, NoSuchObject, PyswarmError, Unconfirmed, accept_flags
+import click
+
+from cli.output.results import Failure, Outcome
+from pyswarm.errors import (
+    Invalid,
+    NoSuchObject,
+    NotFound,
+    PermissionDenied,
+    PyswarmError,
+    Unavailable,
+    Unconfirmed,
+    Untrusted,
+    accept_flags,
+)
 lazy from cli.output.wrap import paragraph
 
 _GLUE = "\uffff"
 """A noncharacter, which stands for a space that must not end a line."""
+_DISK_ERRORS = {
+    errno.ENOSPC: ": free some space and try again",
+    errno.EROFS: ": check the kernel log (`dmesg`), repair the disk and mount it again",
+}
+"""Hints for errors caused by the disk rather than by pyswarm."""
+_OUTCOMES = {
+    Unconfirmed: Outcome.NEEDS_PERSON,
+    PermissionDenied: Outcome.NOT_ALLOWED,
+    NotFound: Outcome.NOT_FOUND,
+    Untrusted: Outcome.FAILED,  # trying again would not help
+    Unavailable: Outcome.UNREACHABLE,
+    PyswarmError: Outcome.FAILED,
+}
+"""The first class that an error belongs to decides."""
 
 
 class InvalidTemplate(Invalid):
     """A `--format` template cannot be parsed or rendered."""
 
 
-def error_line(error: PyswarmError) -> str:
+def flatten(error: BaseException) -> list[BaseException]:
+    if isinstance(error, BaseExceptionGroup):
+        return [leaf for each in error.exceptions for leaf in flatten(each)]
+    return [error]
+
+
+def describe_failure(error: BaseException) -> Failure:
+    match error:
+        case PyswarmError():
+            outcome = next(outcome for kind, outcome in _OUTCOMES.items() if isinstance(error, kind))
+            return Failure(outcome, error.error_code, error_text(error))
+        case click.UsageError():
+            return Failure(Outcome.USAGE, "usage", error.format_message())
+        case click.ClickException():
+            return Failure(Outcome.FAILED, "invalid", error.format_message())
+        case click.Abort() | KeyboardInterrupt():
+            return Failure(Outcome.INTERRUPTED, "interrupted", "")
+        case OSError():
+            return Failure(Outcome.FAILED, "os-error", _describe_os_error(error))
+        case _:
+            text = f"{type(error).__name__}: {error} (a bug in pyswarm; --debug shows where)"
+            return Failure(Outcome.FAILED, "bug", text)
+
+
+def _describe_os_error(error: OSError) -> str:
+    where = f"{error.filename}: " if error.filename else ""
+    needs_root = error.errno in (errno.EACCES, errno.EPERM) and os.geteuid() != 0
+    hint = ": this needs root, try again with sudo" if needs_root else _DISK_ERRORS.get(error.errno or 0, "")
+    return f"{where}{error.strerror or error}{hint}"
+
+
+def error_line(error: BaseException) -> str:
     """Return the line to print for an error. Docker prints template errors without a prefix."""
     if isinstance(error, InvalidTemplate):
         return str(error)
-    text = f"Error: {error_text(error)}"
+    text = f"Error: {describe_failure(error).message}"
     return "\n".join(map(_wrapped, text.split("\n"))) if "\n" in text and sys.stderr.isatty() else text
 
 

@@ -1,42 +1,63 @@
-"""Prints the closing lines of a successful deploy: its revision and the stack's addresses."""
+"""Makes the result of a command that has changed a stack: its revision and its addresses."""
 
-import json
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from dataclasses import asdict, replace
+from dataclasses import replace
+from typing import TypedDict
 
-import click
-
-from cli.app import warn
+from cli.app import show_warning
 from cli.output import domains, screen
+from cli.output.results import Result
 from cli.output.wrap import paragraph
+from cli.reply import wants_json
 from cli.summaries import fetch_summary
-from deployer.events import Rehearsed
+from pyswarm.diagnosis.stacks import PreviewSummary, StackSummary, State
 from pyswarm.errors import PyswarmError
 from pyswarm.identity.stack_names import member_key
 from pyswarm.plumbing.concurrency import both
-lazy from pyswarm.api import DeployResponse, Domain
+lazy from deployer.events import Rehearsed
+lazy from pyswarm.api import Domain
 lazy from pyswarm.client import Client
 lazy from pyswarm.objects import Reason
 lazy from pyswarm.rules.domains.addresses import Address
 
 
-async def show_outcome(
+class ChangedStack(TypedDict):
+    stack: str
+    revision: int | None
+    state: State | None
+    """None if it could not be read after the change."""
+    preview: PreviewSummary | None
+    url: str | None
+    """The first of `urls`."""
+    urls: Sequence[str]
+    services: Mapping[str, Sequence[str]]
+    """The URLs of each service."""
+
+
+class Deployed(ChangedStack):
+    rehearsal: Rehearsed | None
+
+
+async def conclude(
     client: Client,
     stack: str,
     headline: str,
     *,
+    revision: int | None = None,
     wait: bool = False,
     brief: bool = False,
     docker_form: bool = False,
     known_notes: Sequence[Reason] = (),
-) -> None:
-    """Print `headline` and every address. With `wait`, first wait a limited time until no domain is pending.
+    notes: Sequence[str] = (),
+) -> Result[ChangedStack]:
+    """Return `headline` with every address. With `wait`, first wait a limited time until no domain is pending.
 
     `brief` leaves out hints, and puts the addresses on the headline. Otherwise a pipe and Docker's form get a sentence
     for each address."""
-    addresses, stack_domains = await both(_addresses(client, stack), _domains(client, stack, wait))
+    summary, stack_domains = await both(_summary(client, stack), _domains(client, stack, wait))
     domains.explain_all(stack_domains, waited=wait, hints=not brief, known_notes=known_notes)
+    addresses = summary.addresses if summary else ()
     unready = {domain.url for domain in stack_domains if not domains.is_served(domain)}
     shown = [replace(a, note="not ready yet") if a.url in unready else a for a in addresses]
     columns = screen.width()
@@ -47,29 +68,36 @@ async def show_outcome(
         lines = [headline, *_aligned(stack, shown)]
     else:
         lines = [headline, *(domains.sentence(a.service, str(a), a.url not in unready) for a in addresses)]
-    click.echo("\n".join(lines))
+    return Result(headline, _describe(stack, revision, summary), text="\n".join(lines), notes=notes)
 
 
-async def outcome_json(
-    client: Client, stack: str, response: DeployResponse, rehearsed: Rehearsed | None
-) -> str:
-    """Return a deploy's outcome for programs. `url` is the first of `urls`, or None."""
-    summary, revision = await fetch_summary(client, stack), response.stack_revision
-    by_service = {
-        service.short_name: [each.url for each in service.addresses] for service in summary.services
-    }
-    urls = [address.url for address in summary.addresses]
-    outcome = {
-        "stack": stack,
-        "revision": revision.number if revision else None,
-        "state": summary.state,
-        "preview": summary.preview and asdict(summary.preview),
-        "url": next(iter(urls), None),
-        "urls": urls,
-        "services": by_service,
-        "rehearsal": rehearsed and asdict(rehearsed),
-    }
-    return json.dumps(outcome, indent=2)
+async def conclude_briefly(
+    client: Client,
+    stack: str,
+    headline: str,
+    *,
+    revision: int | None = None,
+    quiet: bool = False,
+    notes: Sequence[str] = (),
+) -> Result[ChangedStack]:
+    """Like `conclude`, but a terminal gets only the headline, and with `quiet` nothing."""
+    summary = await _summary(client, stack) if wants_json() else None
+    return Result(headline, _describe(stack, revision, summary), text="" if quiet else None, notes=notes)
+
+
+def _describe(stack: str, revision: int | None, summary: StackSummary | None) -> ChangedStack:
+    urls = [address.url for address in (summary.addresses if summary else ())]
+    services = summary.services if summary else ()
+    newest = summary.revision.number if summary and summary.revision else None
+    return ChangedStack(
+        stack=stack,
+        revision=revision or newest,
+        state=summary.state if summary else None,
+        preview=summary.preview if summary else None,
+        url=next(iter(urls), None),
+        urls=urls,
+        services={service.short_name: [each.url for each in service.addresses] for service in services},
+    )
 
 
 def _aligned(stack: str, addresses: Sequence[Address]) -> list[str]:
@@ -78,12 +106,12 @@ def _aligned(stack: str, addresses: Sequence[Address]) -> list[str]:
     return [f"  {name:<{width}}  {address}" for name, address in zip(names, addresses, strict=True)]
 
 
-async def _addresses(client: Client, stack: str) -> Sequence[Address]:
+async def _summary(client: Client, stack: str) -> StackSummary | None:
     try:
-        return (await fetch_summary(client, stack)).addresses
+        return await fetch_summary(client, stack)
     except PyswarmError as error:  # the deploy has succeeded all the same
-        warn(f"warning: cannot list the stack's addresses: {error}")
-        return ()
+        show_warning(f"cannot list the stack's addresses: {error}")
+        return None
 
 
 async def _domains(client: Client, stack: str, wait: bool) -> Sequence[Domain]:

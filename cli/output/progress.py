@@ -13,6 +13,8 @@ from typing import TextIO
 
 from cli.output.terminal import control
 from cli.output.wrap import paragraph
+from cli.reply import wants_json
+from pyswarm.errors import reworded
 from pyswarm.objects import TaskState
 from pyswarm.plumbing.clock import Clock
 from pyswarm.plumbing.printable import plain
@@ -49,9 +51,9 @@ def causes_once(quiet: bool) -> Generator[None]:
     try:
         yield
     except NotConverged as error:
-        if quiet or not error.brief:
+        if quiet or wants_json() or not error.brief:
             raise
-        raise NotConverged(error.brief) from error
+        raise reworded(error, error.brief) from error
 
 
 def _warning_lines(found: Sequence[Progress]) -> list[str]:

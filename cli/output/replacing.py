@@ -31,4 +31,4 @@ def show_way_back(replaced: Replaced) -> None:
     for place in replaced.places:
         warn(str(place))
     if replaced.way_back:
-        warn(f"To return to it, run `{replaced.way_back}`")
+        warn(t"To return to it, run `{replaced.way_back}`")

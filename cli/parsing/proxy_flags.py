@@ -20,7 +20,7 @@ def _edit(current: Sequence[str], name: str, flags: Mapping[str, Sequence[str]])
     flag = "--" + name.replace("_", "-")
     listed, removed = list(_ranges(flag, current)), set(_ranges(f"{flag}-rm", flags[f"{name}_rm"]))
     if unknown := removed.difference(listed):
-        raise Invalid(f"{flag}-rm: {min(unknown)} is not in the list, which `pyswarm info` shows")
+        raise Invalid(t"{flag}-rm: {min(unknown)} is not in the list, which `pyswarm info` shows")
     kept = (cidr for cidr in listed if cidr not in removed)
     return tuple(dict.fromkeys((*kept, *_ranges(flag, flags[name]))))
 

@@ -289,7 +289,7 @@ def apply(
 def _domains(routes: Sequence[Route], flags: Flags) -> tuple[Route, ...]:
     removed = [domains.address(text) for text in flags.removing("domain")]
     if unknown := sorted(set(removed) - {route.address for route in routes}):
-        raise Invalid(f"the service has no domain {unknown[0]}: see `pyswarm domain ls`")
+        raise Invalid(t"the service has no domain {unknown[0]}: see `pyswarm domain ls`")
     added = [domains.route(text) for text in flags.adding("domain")]
     return _merged(routes, added, removed, lambda route: route.address)
 

@@ -2,19 +2,22 @@
 
 import click
 
-from cli.app import connected, current_app, warn
+from cli.app import connected, current_app
 from cli.backups.selection import parse_time
 from cli.completers import complete_stacks
-from cli.output.outcome import show_outcome
+from cli.output.answers import OwnCommand
+from cli.output.outcome import ChangedStack, conclude
 from cli.output.replacing import showing_steps
+from cli.output.results import Result
+from cli.releases.results import DataPlan, show_plan
 from pyswarm.api import CopyStackRequest
+from pyswarm.next_steps import advised
 from pyswarm.operations.copies import wording
 from pyswarm.operations.copies.temporary import copy_stack, keep_copy, plan_copy
-from pyswarm.plumbing.printable import plain
 lazy from pyswarm.client import Client
 
 
-@click.command()
+@click.command(cls=OwnCommand)
 @click.argument("original", metavar="STACK", shell_complete=complete_stacks())
 @click.argument("name", metavar="COPY")
 @click.option(
@@ -43,7 +46,7 @@ async def copy(
     excluded: tuple[str, ...],
     no_scrub: bool,
     dry_run: bool,
-) -> None:
+) -> Result[ChangedStack] | Result[DataPlan]:
     """Start a temporary stack beside another, with its code and data of now or of an earlier time.
 
     The copy is closed to the outside, and gets none of the original's secret values. It is removed after a day."""
@@ -57,23 +60,21 @@ async def copy(
     )
     plan = await plan_copy(client, request)
     cluster = current_app().cluster_description
-    click.echo(plain(f"Copying {original} on {cluster} to {name}, {wording.describe_time(plan)}"))
-    for line in wording.describe_details(plan, request):
-        click.echo(plain(f"  {line}"))
+    headline = f"Copying {original} on {cluster} to {name}, {wording.describe_time(plan)}"
+    planned = show_plan(name, [headline, *(f"  {line}" for line in wording.describe_details(plan, request))])
     if dry_run:
-        return
+        return planned
     async with showing_steps() as show:
         await copy_stack(client, request, plan, show)
     kind = "scrubbed copy" if plan.scrubbing else "copy"
-    await show_outcome(client, name, f"{name} is a {kind} of {original}", brief=True)
-    for line in wording.advise(plan, name):
-        warn(line)
+    notes = list(wording.advise(plan, name))
+    return await conclude(client, name, f"{name} is a {kind} of {original}", brief=True, notes=notes)
 
 
-@click.command()
+@click.command(cls=OwnCommand)
 @click.argument("name", metavar="COPY", shell_complete=complete_stacks())
 @connected
-async def keep(client: Client, name: str) -> None:
+async def keep(client: Client, name: str) -> Result:
     """Keep a temporary copy until you remove it."""
     await keep_copy(client, name)
-    click.echo(f"{name} stays until you run `pyswarm stack rm {name}`. It has no backups")
+    return Result(advised(t"{name} stays until you run `pyswarm stack rm {name}`. It has no backups"))

@@ -7,7 +7,7 @@ from typing import Any
 
 import click
 
-from cli.app import current_app, warn
+from cli.app import current_app, show_warning, warn
 from cli.completers import complete
 from cli.compose_files import Sources, environment_options
 from cli.consent import risk_options, will_ask
@@ -151,7 +151,7 @@ async def _upgrade(client: Client, name: str, wanted: ServiceSpec | str, dry_run
         f"{human.decimal_size(plan.free)} to spare. The old data is kept."
     )
     for text in plan.warnings:
-        warn(f"warning: {text}")
+        show_warning(text)
     if not _is_confirmed(dry_run):
         return
     async with showing_steps() as show:
@@ -163,7 +163,7 @@ async def _upgrade(client: Client, name: str, wanted: ServiceSpec | str, dry_run
     if stack and isinstance(wanted, str):
         warn(_describe_edit(plan.change.service.spec, new.spec))
     if (repository := await client.git_source(stack)) and repository.failure:
-        warn(f"The stack's last commit was not deployed: run `pyswarm stack git deploy {stack}`")
+        warn(t"The stack's last commit was not deployed: run `pyswarm stack git deploy {stack}`")
 
 
 async def _revert(client: Client, name: str, dry_run: bool) -> None:
@@ -174,8 +174,8 @@ async def _revert(client: Client, name: str, dry_run: bool) -> None:
     warn(f"{name}: back to {tag_of(previous)} and the data in {kept}")
     warn(_describe_pause(plan.service, plan.paused))
     warn(f"  Needs {human.decimal_size(sum(plan.sizes.values()))}. The present data is kept.")
-    warn(
-        f"warning: the database loses every write since its upgrade at {format_moment(since)} "
+    show_warning(
+        f"the database loses every write since its upgrade at {format_moment(since)} "
         f"({human.ago(since, current_app().now()).lower()})"
     )
     if not _is_confirmed(dry_run):

@@ -1,14 +1,14 @@
 """The `pyswarm stack` commands that read Compose files: `stack deploy`, `stack plan` and `stack config`."""
 
 import os
-import sys
 from collections.abc import Mapping, Sequence
-from contextlib import nullcontext, redirect_stdout
+from contextlib import nullcontext
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any
 lazy import asyncio
+lazy import json
 
 import click
 from click.shell_completion import CompletionItem
@@ -18,19 +18,24 @@ from cli.completers import complete_stacks
 from cli.compose_files import Sources, environment_options, rendered, show_warnings
 from cli.consent import for_dry_run, risk_options
 from cli.lazy import GoCommand, option_set
+from cli.output.answers import OwnCommand
 from cli.output.deploy import changes_anything, deploy_display
 from cli.output.domains import show_addresses
+from cli.output.results import HAS_CHANGES, Result
 from cli.parsing.parameters import DURATION
 from cli.releases import project
 from cli.releases.earlier_choice import EarlierChoice
+from cli.reply import wants_json
 from deployer.events import Event, Rehearsed
 from pyswarm.api import DeployResponse, PlanReport, Release
+from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.identity.stack_names import stack_filter
 from pyswarm.rules.stacks.checkpoints import is_at_checkpoint
-lazy from cli.output.outcome import outcome_json, show_outcome
+lazy from cli.output.outcome import ChangedStack, Deployed, conclude, conclude_briefly
 lazy from cli.releases.git import deploy_from_git, plan_from_git
 lazy from cli.releases.offline_plan import plan_offline
-lazy from cli.releases.watch import Watch
+lazy from cli.releases.results import Planned
+lazy from cli.releases.watch import Watch, WatchRound
 lazy from compose.errors import ComposeErrors
 lazy from compose.start import find_files
 lazy from deployer import deployment
@@ -184,7 +189,7 @@ def _refuse_options(names: Sequence[str], problem: str) -> None:
             raise click.UsageError(f"--{name.replace('_', '-')} {problem}")
 
 
-@click.command(cls=GoCommand)
+@click.command(cls=OwnCommand, events=lambda: WatchRound)
 @compose_options
 @git_options
 @click.option("--follow", is_flag=True, help="With --git: deploy each new commit.")
@@ -199,17 +204,11 @@ def _refuse_options(names: Sequence[str], problem: str) -> None:
 )
 @preview_option
 @click.option("--watch", is_flag=True, help="Stay running, and deploy whenever the project's files change.")
-@click.option(
-    "--format",
-    type=click.Choice(("text", "json")),
-    default="text",
-    help="With json, standard output has only the outcome, with the stack's URLs.",
-)
 @click.option("-d", "--detach/--no-detach", default=False, help="Do not wait for the services to converge.")
 @click.option(
     "--dry-run",
     is_flag=True,
-    help="Show what would change without changing anything. Exits with 1 if the deploy would be refused.",
+    help="Show what would change without changing anything. Fails if the deploy would be refused.",
 )
 @reveal_option
 @click.option("--prune", is_flag=True, help="Prune services that are no longer referenced.")
@@ -239,7 +238,7 @@ def _refuse_options(names: Sequence[str], problem: str) -> None:
 )
 @click.option("-m", "--message", default="", help="A description of this deploy, shown by `stack history`.")
 @risk_options
-def deploy(arguments: Sequence[str], **options: Any) -> None:
+def deploy(arguments: Sequence[str], **options: Any) -> Result[Deployed] | Result[Planned] | None:
     """Deploy a new stack or update an existing stack.
 
     Name Compose files or a project's directory, or nothing for the project in this directory. Docker's form,
@@ -249,33 +248,26 @@ def deploy(arguments: Sequence[str], **options: Any) -> None:
     if not options["dry_run"]:
         _refuse_options(["reveal"], "needs --dry-run")
     if options["git"] is not None:
-        _refuse_options((*_NOT_WITH_GIT, "format", "watch"), "cannot be combined with --git")
+        _refuse_options((*_NOT_WITH_GIT, "watch"), "cannot be combined with --git")
         options["files"] = sources.files
         if options["dry_run"]:
-            _show_dry_run(plan_from_git(name, options))
-        else:
-            deploy_from_git(name, options)
-        return
+            return _conclude_dry_run(plan_from_git(name, options, _plan_format()))
+        return _with_rehearsal(deploy_from_git(name, options), None)
     _refuse_options(_GIT_ONLY, "needs --git")
     if options["rehearse"] and (options["watch"] or options["preview"] is not None):
         raise click.UsageError("--rehearse cannot be combined with --watch or --preview")
     if options["watch"]:
-        _watch(sources, name, options)
-        return
+        return _watch(sources, name, options)
 
-    async def work(client: Client, stack: Stack) -> None:
+    async def work(client: Client, stack: Stack) -> Result[Deployed] | Result[Planned]:
         settings = _deploy_options(stack, options)
         async with nullcontext() if options["dry_run"] else deployment.abandoned_on_error(client, stack.name):
             await project.refuse_foreign_file(client, sources, stack)
         quiet, docker_form = options["quiet"], bool(name and sources.files)
         if options["dry_run"]:
             async with deploy_display(quiet=quiet) as show:
-                await _dry_run(
-                    await deployment.Deployment.prepare(client, stack, settings, show),
-                    options["format"],
-                    options["reveal"],
-                )
-            return
+                prepared = await deployment.Deployment.prepare(client, stack, settings, show)
+                return await _dry_run(prepared, options["reveal"])
         rehearsed: Rehearsed | None = None
 
         def on_event(event: Event) -> None:
@@ -284,17 +276,18 @@ def deploy(arguments: Sequence[str], **options: Any) -> None:
                 rehearsed = event
             show(event)
 
-        with redirect_stdout(sys.stderr) if options["format"] == "json" else nullcontext():
-            async with deploy_display(quiet=quiet, hold_routine=True, verify_lines=docker_form) as show:
-                response = await deployment.deploy(client, stack, settings, on_event)
-            if settings.wait and not quiet:
-                await _show_deployed(client, stack, response, docker_form)
-            else:
-                await _show_accepted(client, stack, response, settings.wait)
-        if options["format"] == "json":
-            click.echo(await outcome_json(client, stack.name, response, rehearsed))
+        async with deploy_display(quiet=quiet, hold_routine=True, verify_lines=docker_form) as show:
+            response = await deployment.deploy(client, stack, settings, on_event)
+        if settings.wait and not quiet:
+            return _with_rehearsal(await _conclude_deployed(client, stack, response, docker_form), rehearsed)
+        return _with_rehearsal(await _conclude_accepted(client, stack, response, settings.wait), rehearsed)
 
-    project.run_with_stack(sources, name, options["preview"], work, deploying=not options["dry_run"])
+    return project.run_with_stack(sources, name, options["preview"], work, deploying=not options["dry_run"])
+
+
+def _with_rehearsal(result: Result[ChangedStack], rehearsed: Rehearsed | None) -> Result[Deployed]:
+    assert result.data is not None
+    return Result(result.message, Deployed(**result.data, rehearsal=rehearsed), result.text, result.notes)
 
 
 def _deploy_options(loaded: Stack, options: Mapping[str, Any]) -> Options:
@@ -311,9 +304,7 @@ def _deploy_options(loaded: Stack, options: Mapping[str, Any]) -> Options:
 
 
 def _watch(sources: Sources, name: str | None, options: Mapping[str, Any]) -> None:
-    _refuse_options(
-        ("detach", "dry_run", "format", "quiet", "renew_anon_volumes"), "cannot be combined with --watch"
-    )
+    _refuse_options(("detach", "dry_run", "quiet", "renew_anon_volumes"), "cannot be combined with --watch")
     if "-" in sources.files:
         raise click.UsageError("--watch needs files, and cannot read standard input")
     try:
@@ -343,19 +334,21 @@ def _watch(sources: Sources, name: str | None, options: Mapping[str, Any]) -> No
     asyncio.run(run())
 
 
-async def _show_deployed(client: Client, stack: Stack, response: DeployResponse, docker_form: bool) -> None:
+async def _conclude_deployed(
+    client: Client, stack: Stack, response: DeployResponse, docker_form: bool
+) -> Result[ChangedStack]:
     changed, revision = changes_anything(response.actions), response.stack_revision
     subject = f"Stack {stack.name}" if docker_form else stack.name
     subject = f"Preview {stack.preview.name} of {stack.preview.of}" if stack.preview else subject
     headline = f"{subject} is {'deployed' if changed else 'up to date'}"
     headline += f" (revision {revision.number})" if revision is not None else ""
     if not stack.preview and not any(spec.domains or spec.endpoint.ports for spec in stack.specs.services):
-        click.echo(headline)
-        return
-    await show_outcome(
+        return await conclude_briefly(client, stack.name, headline, revision=revision and revision.number)
+    return await conclude(
         client,
         stack.name,
         headline,
+        revision=revision and revision.number,
         wait=True,
         brief=not changed,
         docker_form=docker_form,
@@ -363,7 +356,9 @@ async def _show_deployed(client: Client, stack: Stack, response: DeployResponse,
     )
 
 
-async def _show_accepted(client: Client, stack: Stack, response: DeployResponse, waited: bool) -> None:
+async def _conclude_accepted(
+    client: Client, stack: Stack, response: DeployResponse, waited: bool
+) -> Result[ChangedStack]:
     """Print the closing lines for `--detach` and `--quiet`."""
     revision = response.stack_revision
     if not waited and revision is not None and revision.state == "pre_deploy":
@@ -375,6 +370,10 @@ async def _show_accepted(client: Client, stack: Stack, response: DeployResponse,
     if stack.preview:  # its domains are not those in the files
         specs = [service.spec for service in await client.services([stack_filter(stack.name)])]
     await show_addresses(client, specs, wait=waited, known_notes=response.known_notes)
+    headline = f"{stack.name} is {'deployed' if waited else 'being deployed'}"
+    return await conclude_briefly(
+        client, stack.name, headline, revision=revision and revision.number, quiet=True
+    )
 
 
 def _release(stack: Stack, options: Mapping[str, Any]) -> Release:
@@ -383,22 +382,31 @@ def _release(stack: Stack, options: Mapping[str, Any]) -> Release:
     return Release(commit=commit, message=options["message"] or subject, atomic=options["atomic"])
 
 
-async def _dry_run(deployment: Deployment, format: str, reveal: bool) -> None:
-    _show_dry_run(await plan_report(deployment, format, unchanged=False, reveal=reveal))
+def _plan_format() -> str:
+    return "json" if wants_json() else "text"
+
+
+async def _dry_run(deployment: Deployment, reveal: bool) -> Result[Planned]:
+    result = _conclude_dry_run(await plan_report(deployment, _plan_format(), unchanged=False, reveal=reveal))
+    if result.error:
+        return result
     deployment.client = for_dry_run(deployment.client)  # the plan has the risks
-    await deployment.check()
+    try:
+        await deployment.check()
+    except PyswarmError as refusal:
+        return replace(result, error=refusal)
+    return result
 
 
-def _show_dry_run(report: PlanReport) -> None:
-    _show_plan(report)
-    if report.refused:
-        click.get_current_context().exit(1)
+def _conclude_dry_run(report: PlanReport) -> Result[Planned]:
+    """The plan's notes say why the deploy would be refused."""
+    return replace(_conclude_plan(report), error=Invalid() if report.refused else None)
 
 
 # ------------------------------------------------------------------------------------------- plan, config
 
 
-@click.command(cls=GoCommand)
+@click.command(cls=OwnCommand)
 @compose_options
 @git_options
 @preview_option
@@ -415,7 +423,7 @@ def _show_dry_run(report: PlanReport) -> None:
 )
 def plan(
     arguments: Sequence[str], format: str, unchanged: bool, detailed_exitcode: bool, **options: Any
-) -> None:
+) -> Result[Planned]:
     """Show what a deploy would change, field by field, without changing anything.
 
     If no cluster is configured, the plan is for an empty one, and also shows the start order, ports, domains, builds
@@ -434,9 +442,9 @@ def plan(
             report = project.run_with_stack(sources, name, options["preview"], work)
         else:
             report = plan_offline(sources, name, _options(options), format)
-    _show_plan(report)
-    if detailed_exitcode and report.has_changes:
-        click.get_current_context().exit(3)
+    return replace(
+        _conclude_plan(report), exit_code=HAS_CHANGES if detailed_exitcode and report.has_changes else 0
+    )
 
 
 async def _plan_from_files(
@@ -454,10 +462,15 @@ async def _plan_from_files(
         )
 
 
-def _show_plan(report: PlanReport) -> None:
+def _conclude_plan(report: PlanReport) -> Result[Planned]:
     for line in report.notes:
         warn(line)
-    click.echo(report.text)
+    if not wants_json():
+        return Result(text=report.text)
+    found = Planned(
+        **json.loads(report.text), has_changes=report.has_changes, refused=report.refused, notes=report.notes
+    )
+    return Result(f"{report.stack} {'would change' if report.has_changes else 'is up to date'}", found)
 
 
 @click.command(cls=GoCommand)

@@ -1,39 +1,58 @@
 """`pyswarm stack env`: the variables that are stored with a stack."""
 
 import os
-import sys
 from collections.abc import Mapping, Sequence
+from typing import Annotated, TypedDict
 
 import click
 
-from cli.app import connected, current_app, format_option, quiet_option, read_only, reveal_option, warn
+from cli.app import (
+    connected,
+    current_app,
+    format_option,
+    quiet_option,
+    read_only,
+    reveal_option,
+    show_warning,
+    warn,
+)
 from cli.completers import complete_stacks
 from cli.compose_files import explained
 from cli.consent import risk_options
 from cli.lazy import LazyGroup
-from cli.output.table import Layout, formatted, row
+from cli.output.answers import OwnCommand
+from cli.output.results import Listing, Result, listing
+from cli.output.table import Layout, row
 from cli.parsing import text_input
 from cli.project import stack_argument
 from cli.releases.project import copies_option, previews_option, stored_name
+from cli.reply import can_ask
 from pyswarm.api import VariableRecipe
 from pyswarm.docker import human
 from pyswarm.errors import Invalid
 from pyswarm.identity.stack_names import copies_name, owner_of
+from pyswarm.next_steps import advised
 from pyswarm.objects import GitSource
 from pyswarm.plumbing import user_text
 from pyswarm.rules.secrets.values import HIDDEN
 from pyswarm.rules.stacks.generated_values import ALPHABETS, DEFAULT_LENGTH, MAX_LENGTH, MIN_LENGTH
+lazy from cli.output.outcome import ChangedStack
 lazy from cli.releases.git import deploy_running
 lazy from compose import dotenv
 lazy from compose.files import MAX_ENV_BYTES, read_env_file
 lazy from compose.read import decode
 lazy from pyswarm.client import Client
 
-LAYOUT = Layout(columns=("Name", "Value"), quiet="Name")
+LAYOUT = Layout(columns=("Name", "Value"), others=("Replaced",), quiet="Name")
 REPLACED_LAYOUT = Layout(columns=("Name", "Value", "Replaced"), quiet="Name")
 deploy_option = click.option(
     "--deploy", is_flag=True, help="Then deploy the running commit of a stack from git again."
 )
+
+
+class ChangedVariables(TypedDict):
+    stack: str
+    names: Sequence[str]
 
 
 @click.group(cls=LazyGroup, entries={})
@@ -41,7 +60,7 @@ def env() -> None:
     """Manage the variables that are stored with a stack."""
 
 
-@env.command("ls")
+@env.command("ls", cls=OwnCommand)
 @stack_argument("stack")
 @click.option(
     "--replaced", is_flag=True, help="List the values that were replaced or removed in the last 14 days."
@@ -61,7 +80,7 @@ async def list_variables(
     quiet: bool,
     previews: bool,
     copies: bool,
-) -> None:
+) -> Annotated[Result[Listing], LAYOUT]:
     """List a stack's variables."""
     if replaced:
         now = current_app().now()
@@ -71,17 +90,18 @@ async def list_variables(
                 await client.replaced_variables(stored_name(stack, previews, copies), reveal=reveal)
             )
         ]
-        click.echo(formatted(rows, REPLACED_LAYOUT, format, quiet), nl=False)
-        return
+        return listing(rows, REPLACED_LAYOUT, format, quiet)
     values = await client.variables(stored_name(stack, previews, copies), reveal=reveal)
     rows = [row(Name=name, Value=values[name] if reveal else HIDDEN) for name in sorted(values)]
-    click.echo(formatted(rows, LAYOUT, format, quiet), nl=False)
-    for record in await client.previews():
-        if any(preview.stack == stack for preview in record.active):
-            warn(f"note: a preview also gets those of `pyswarm stack env ls --previews {record.id}`")
+    notes = [
+        advised(t"note: a preview also gets those of `pyswarm stack env ls --previews {record.id}`")
+        for record in await client.previews()
+        if any(preview.stack == stack for preview in record.active)
+    ]
+    return listing(rows, LAYOUT, format, quiet, notes)
 
 
-@env.command("set")
+@env.command("set", cls=OwnCommand, takes_values=["assignments"])
 @stack_argument("stack", following="assignment")
 @click.argument("assignments", nargs=-1, metavar="[NAME=VALUE | NAME]...")
 @click.option(
@@ -113,14 +133,13 @@ def set_variables(
     deploy: bool,
     previews: bool,
     copies: bool,
-) -> None:
+) -> Result[ChangedVariables] | Result[ChangedStack]:
     """Store variables for a stack's next deploys. A NAME alone takes its value from your shell."""
     stack = stored_name(stack, previews, copies)
     if original is not None:
         if not assignments or files or stdin_name or any("=" in name for name in assignments):
             raise click.UsageError("--from takes only names: write `STACK --from ORIGINAL NAME...`")
-        current_app().run(lambda client: _pass_on(client, stack, original, assignments, deploy=deploy))
-        return
+        return current_app().run(lambda client: _pass_on(client, stack, original, assignments, deploy=deploy))
     if stdin_name is not None and "-" in files:
         raise click.UsageError("--stdin and --env-file - cannot both read standard input")
     values = _read_files(files) | dict(map(_parse_assignment, assignments))
@@ -128,10 +147,10 @@ def set_variables(
         values[stdin_name] = _read_value(stdin_name)
     if not values:
         raise click.UsageError("no variables were given: pass NAME=VALUE, --env-file FILE or --stdin NAME")
-    current_app().run(lambda client: _change(client, stack, values, (), deploy=deploy))
+    return current_app().run(lambda client: _change(client, stack, values, (), deploy=deploy))
 
 
-@env.command()
+@env.command(cls=OwnCommand)
 @click.argument("stack", shell_complete=complete_stacks())
 @click.argument("names", nargs=-1, required=True, metavar="NAME...")
 @click.option(
@@ -149,22 +168,24 @@ def set_variables(
     help="As in x-pyswarm.generate.",
 )
 @connected
-async def generate(client: Client, stack: str, names: Sequence[str], length: int, alphabet: str) -> None:
+async def generate(
+    client: Client, stack: str, names: Sequence[str], length: int, alphabet: str
+) -> Result[ChangedVariables]:
     """Store random values for variables that have none."""
     recipes = [VariableRecipe(name=name, length=length, alphabet=alphabet) for name in names]
     generated = await client.generate_variables(stack, recipes)
-    for name in names:
-        if name in generated:
-            click.echo(name)
-        else:
-            _note_kept(stack, name)
-    if generated:
-        warn(
-            f"Changed the variables of stack {stack} on {current_app().cluster_description}, for its next deploy"
-        )
+    changed = _without_kept(stack, names, [name for name in names if name not in generated])
+    note = (
+        f"Changed the variables of stack {stack} on {current_app().cluster_description}, for its next deploy"
+    )
+    return Result(
+        data=ChangedVariables(stack=stack, names=changed),
+        text="\n".join(changed),
+        notes=[note] if changed else (),
+    )
 
 
-@env.command()
+@env.command(cls=OwnCommand)
 @click.argument("stack", shell_complete=complete_stacks())
 @click.argument("names", nargs=-1, metavar="[NAME]...")
 @click.option("--all", "everything", is_flag=True, help="Remove all the stack's variables.")
@@ -181,13 +202,13 @@ async def unset(
     deploy: bool,
     previews: bool,
     copies: bool,
-) -> None:
+) -> Result[ChangedVariables] | Result[ChangedStack]:
     """Remove stored variables."""
     stack = stored_name(stack, previews, copies)
     if bool(names) == everything:
         raise click.UsageError("after the stack, either name the variables to remove, or pass --all")
     names = names or sorted({*await client.variables(stack), *await client.variable_operators(stack)})
-    await _change(client, stack, {}, names, deploy=deploy)
+    return await _change(client, stack, {}, names, deploy=deploy)
 
 
 async def _find_repository(client: Client, stack: str, *, deploy: bool) -> GitSource | None:
@@ -198,50 +219,60 @@ async def _find_repository(client: Client, stack: str, *, deploy: bool) -> GitSo
             "--deploy cannot be combined with --previews or --copies: deploy each one that needs the change"
         )
     if deploy and not from_git:
-        raise Invalid(f"stack {stack} has no repository: omit --deploy, and then run `pyswarm stack deploy`")
+        raise Invalid(t"stack {stack} has no repository: omit --deploy, and then run `pyswarm stack deploy`")
     return from_git
 
 
-async def _pass_on(client: Client, stack: str, original: str, names: Sequence[str], *, deploy: bool) -> None:
+async def _pass_on(
+    client: Client, stack: str, original: str, names: Sequence[str], *, deploy: bool
+) -> Result[ChangedVariables] | Result[ChangedStack]:
     from_git = await _find_repository(client, stack, deploy=deploy)
     await client.pass_variables(stack, original, names)
-    click.echo("\n".join(names))
-    await _finish_change(client, stack, from_git, deploy=deploy)
+    return await _finish_change(client, stack, names, from_git, deploy=deploy)
 
 
 async def _change(
     client: Client, stack: str, values: Mapping[str, str], removed: Sequence[str], *, deploy: bool
-) -> None:
+) -> Result[ChangedVariables] | Result[ChangedStack]:
     from_git = await _find_repository(client, stack, deploy=deploy)
     await client.change_variables(stack, values, unset=removed)
     generated = {} if all(values.values()) else await client.generated_variables(stack)
-    for name in (*values, *removed):
-        if name in generated and not values.get(name):
-            _note_kept(stack, name)
-        else:
-            click.echo(name)
-    await _finish_change(client, stack, from_git, deploy=deploy)
+    changed = _without_kept(stack, [*values, *removed], [name for name in generated if not values.get(name)])
+    return await _finish_change(client, stack, changed, from_git, deploy=deploy)
 
 
-async def _finish_change(client: Client, stack: str, from_git: GitSource | None, *, deploy: bool) -> None:
+async def _finish_change(
+    client: Client, stack: str, names: Sequence[str], from_git: GitSource | None, *, deploy: bool
+) -> Result[ChangedVariables] | Result[ChangedStack]:
+    for name in names:
+        click.echo(name)
     owner = owner_of(stack)
     kind = stack.removeprefix(f"{owner}:")
     subject = f"stack {stack}" if owner == stack else f"the {kind} of {owner}"
-    warn(f"Changed the variables of {subject} on {current_app().cluster_description}")
+    changed = f"Changed the variables of {subject} on {current_app().cluster_description}"
     if stack == copies_name(owner):
-        warn("This takes effect with the next copy or rehearsal")
+        effect = "This takes effect with the next copy or rehearsal"
     elif owner != stack:
-        warn("This takes effect with each preview's next deploy")
+        effect = "This takes effect with each preview's next deploy"
     elif deploy and from_git:
-        await deploy_running(client, from_git)
+        warn(changed)
+        return await deploy_running(client, from_git)
     elif from_git:
-        warn(f"This takes effect with the next commit, or with `pyswarm stack git deploy {stack}`")
+        effect = advised(
+            t"This takes effect with the next commit, or with `pyswarm stack git deploy {stack}`"
+        )
     else:
-        warn("This takes effect with the stack's next deploy")
+        effect = "This takes effect with the stack's next deploy"
+    return Result(data=ChangedVariables(stack=stack, names=names), notes=[changed, effect])
 
 
-def _note_kept(stack: str, name: str) -> None:
-    warn(f"note: {name} keeps its value: to replace it, first run `pyswarm stack env unset {stack} {name}`")
+def _without_kept(stack: str, names: Sequence[str], kept: Sequence[str]) -> list[str]:
+    """Say which of the variables keep their generated values, and return the others."""
+    for name in (name for name in names if name in kept):
+        warn(
+            t"note: {name} keeps its value: to replace it, first run `pyswarm stack env unset {stack} {name}`"
+        )
+    return [name for name in names if name not in kept]
 
 
 def _parse_assignment(argument: str) -> tuple[str, str]:
@@ -259,12 +290,12 @@ def _read_files(paths: Sequence[str]) -> dict[str, str]:
             source = decode(_read_stdin(), "<stdin>", "") if path == "-" else read_env_file(path, None)
             values |= dotenv.parse(source, os.environ.get, values, blank)
     if blank:
-        warn("warning: a value refers to an unset variable: put values with a literal $ in single quotes")
+        show_warning("a value refers to an unset variable: put values with a literal $ in single quotes")
     return values
 
 
 def _read_value(name: str) -> str:
-    if sys.stdin.isatty():
+    if can_ask():
         return click.prompt(name, hide_input=True, err=True)
     value = user_text.decode(_read_stdin(), "standard input")
     if "\n" not in (line := value.removesuffix("\n")):

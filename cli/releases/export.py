@@ -2,14 +2,18 @@
 
 import os
 import shlex
+from collections.abc import Mapping, Sequence
 from pathlib import Path
+from typing import TypedDict
 
 import click
 
-from cli.app import connected, is_terminal, warn
-from cli.lazy import GoCommand
+from cli.app import connected, is_terminal, show_warning, warn
+from cli.output.answers import OwnCommand
+from cli.output.results import Result
 from cli.project import stack_argument
 from cli.releases.history import REVISION, history_of
+from cli.reply import wants_json
 from pyswarm.api import KEPT_SECRET, StackSources
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.identity.stack_names import stack_of
@@ -25,7 +29,13 @@ VARIABLES_FILE = "variables.sh"
 """The exported file that holds the shell variables which the Compose files used."""
 
 
-@click.command(cls=GoCommand)
+class Exported(TypedDict):
+    compose_files: Mapping[str, str]
+    """The texts by name, unless they were saved."""
+    saved: Sequence[str]
+
+
+@click.command(cls=OwnCommand)
 @stack_argument(following="revision")
 @click.argument("number", metavar="[REVISION]", type=REVISION, required=False)
 @click.option(
@@ -39,7 +49,9 @@ VARIABLES_FILE = "variables.sh"
     "--secrets", is_flag=True, help="With --output, write the values of secrets. Needs the admin role."
 )
 @connected
-async def export(client: Client, name: str, number: int | None, output: Path | None, secrets: bool) -> None:
+async def export(
+    client: Client, name: str, number: int | None, output: Path | None, secrets: bool
+) -> Result[Exported]:
     """Print or save the files of a stack's revision, by default the current one."""
     if secrets and output is None:
         raise click.UsageError("--secrets needs --output")
@@ -63,17 +75,17 @@ async def export(client: Client, name: str, number: int | None, output: Path | N
             "file is generated from its service specs"
         )
         for text in losses:
-            warn(f"warning: {text}")
+            show_warning(text)
     mounts = (mount for spec in found.content.services for mount in spec.task.container.mounts)
     if shipped := sorted({mount.project_path for mount in mounts if mount.bundle}):
         warn(f"note: the export leaves out the shipped files of {', '.join(shipped)}")
     if unstored := [variable for variable, id in sources.secret_variables.items() if not id]:
-        warn(f"warning: the cluster does not store build secrets: to build, set {', '.join(unstored)} again")
+        show_warning(f"the cluster does not store build secrets: to build, set {', '.join(unstored)} again")
     if output is None:
-        _print(sources)
-    else:
-        _save(name, sources, output)
-        warn(f"To deploy these files, run in {output}:\n  {await _command(client, name, sources)}")
+        return _print(sources)
+    saved = _save(name, sources, output)
+    note = f"To deploy these files, run in {output}:\n  {await _command(client, name, sources)}"
+    return Result(data=Exported(compose_files={}, saved=saved), text="\n".join(saved), notes=[note])
 
 
 async def _edited_files(client: Client, revision: StackRevision, secrets: bool) -> StackSources | None:
@@ -88,19 +100,22 @@ async def _edited_files(client: Client, revision: StackRevision, secrets: bool) 
     return files.edited
 
 
-def _print(sources: StackSources) -> None:
+def _print(sources: StackSources) -> Result[Exported]:
     data = {file.name: file.data for file in sources.files}
-    if len(sources.compose_files) == 1 and not is_terminal():
-        click.echo(data.get(sources.compose_files[0], b""), nl=False)
+    texts = {name: decode_yaml(data.get(name, b""), name).text for name in sources.compose_files}
+    if len(texts) == 1 and not is_terminal():
+        printed = data.get(sources.compose_files[0], b"")
     else:
-        texts = (decode_yaml(data.get(name, b""), name).text for name in sources.compose_files)
-        joined = "---\n".join(text.rstrip("\n") + "\n" for text in texts)
-        click.echo(joined if is_terminal() else joined.encode(), nl=False)
+        joined = "---\n".join(text.rstrip("\n") + "\n" for text in texts.values())
+        printed = joined if is_terminal() else joined.encode()
+    if not wants_json():
+        click.echo(printed, nl=False)
     if others := sorted(data.keys() - set(sources.compose_files)) + ["variables"] * bool(sources.variables):
         warn(f"note: the revision also has {', '.join(others)}: use --output DIR to get everything")
+    return Result(data=Exported(compose_files=texts, saved=()))
 
 
-def _save(stack: str, sources: StackSources, output: Path) -> None:
+def _save(stack: str, sources: StackSources, output: Path) -> list[str]:
     if output.exists() and any(output.iterdir()):
         raise Invalid(f"{output} is not empty: export into a new directory")
     files = {file.name: file.data for file in sources.files if file.kind != "unused"}
@@ -117,14 +132,14 @@ def _save(stack: str, sources: StackSources, output: Path) -> None:
         (output / name).parent.mkdir(parents=True, exist_ok=True)
         with open(output / name, "xb", opener=lambda path, flags: os.open(path, flags, 0o600)) as file:
             file.write(data)
-        click.echo(output / name)
     for file in sources.files:
         if file.kind == "unused":
-            warn(f"warning: {file.name} cannot be exported: its content is not stored in the cluster")
+            show_warning(f"{file.name} cannot be exported: its content is not stored in the cluster")
         elif file.data.startswith(KEPT_SECRET):
             warn(
                 f"note: {file.name} holds a placeholder instead of the secret; deploying it to {stack} keeps the value"
             )
+    return [str(output / name) for name in files]
 
 
 def _is_inside(directory: Path, name: str) -> bool:

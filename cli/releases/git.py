@@ -7,7 +7,7 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import cache
 from pathlib import PurePosixPath
-from typing import Any
+from typing import Annotated, Any, TypedDict
 
 import click
 
@@ -17,10 +17,12 @@ from cli.completers import complete_stacks
 from cli.consent import risk_options, will_ask
 from cli.lazy import LazyGroup
 from cli.output.activity import build_activity
+from cli.output.answers import OwnCommand
 from cli.output.deploy import deploy_display
-from cli.output.outcome import show_outcome
+from cli.output.outcome import ChangedStack, conclude, conclude_briefly
+from cli.output.results import Listing, Result, listing
 from cli.output.status import deploy_warnings
-from cli.output.table import Layout, formatted, is_fitted, row
+from cli.output.table import Layout, is_fitted, row
 from cli.project import stack_argument
 from cli.releases.project import show_target
 from deployer import credentials
@@ -36,7 +38,7 @@ from pyswarm.api import (
 )
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Row
-from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError
+from pyswarm.errors import Invalid, NotFound, PyswarmError, Unconfirmed
 from pyswarm.objects import GitSettings, GitSource, Reason, StackRevision
 from pyswarm.operations.redeploying import redeploy_commit
 from pyswarm.operations.volumes.warnings import anonymous_volume_warnings, reporting_left_data
@@ -49,7 +51,6 @@ from pyswarm.rules.stacks.names import check_name
 from pyswarm.rules.stacks.repositories import (
     CommitStatus,
     commit_status,
-    describe_retry,
     list_warnings,
     state_of,
     with_last_outcome,
@@ -72,11 +73,16 @@ LAYOUT = Layout(
 )
 
 
-def deploy_from_git(stack_name: str | None, options: Mapping[str, Any]) -> None:
+class Webhook(TypedDict):
+    url: str
+    secret: str
+
+
+def deploy_from_git(stack_name: str | None, options: Mapping[str, Any]) -> Result[ChangedStack]:
     """Connect the stack to a git repository, and show the progress while the repository's current commit is
     deployed."""
 
-    async def work(client: Client) -> None:
+    async def work(client: Client) -> Result[ChangedStack]:
         request = await _connection(client, stack_name, options)
         name, settings = request.stack, request.settings
         previous = await client.git_source(name)
@@ -91,17 +97,17 @@ def deploy_from_git(stack_name: str | None, options: Mapping[str, Any]) -> None:
             if settings.previews:
                 click.echo(f"Each branch that matches {' or '.join(settings.previews)} gets a preview")
         elif previous is not None and previous.settings.follow:
-            warn(
-                f"warning: stack {name} no longer follows {previous.settings.url}, because --follow was not given"
+            show_warning(
+                f"stack {name} no longer follows {previous.settings.url}, because --follow was not given"
             )
         if dropped := sorted({*(previous.settings.previews if previous else ())} - {*settings.previews}):
-            warn(
-                f"warning: --previews no longer has {', '.join(dropped)}: the previews of those branches stay as they "
+            show_warning(
+                f"--previews no longer has {', '.join(dropped)}: the previews of those branches stay as they "
                 "are until they expire"
             )
-        await _show_deploy(client, name, options, notes.known)
+        return await _show_deploy(client, name, options, notes.known)
 
-    current_app().run(work)
+    return current_app().run(work)
 
 
 async def _refuse_older_managers(client: Client) -> None:
@@ -109,7 +115,7 @@ async def _refuse_older_managers(client: Client) -> None:
     for node in await client.nodes():
         if node.manager_status and 0 < number_of(node.description.engine_version) <= number_of("0.10.0"):
             raise Invalid(
-                f"manager {node.hostname_or_id} cannot rehearse commits: run `pyswarm upgrade` first"
+                t"manager {node.hostname_or_id} cannot rehearse commits: run `pyswarm upgrade` first"
             )
 
 
@@ -191,12 +197,12 @@ async def _refuse_other_project(
 
 async def _show_deploy(
     client: Client, name: str, options: Mapping[str, Any], known_notes: Sequence[Reason]
-) -> None:
+) -> Result[ChangedStack]:
     """Show the deploy's progress until the requested commit is live. Raises an error if the commit cannot be deployed,
     or was rolled back."""
     await warn_if_rehearsal(client)
     if options["detach"]:
-        return
+        return await conclude_briefly(client, name, f"{name} is being deployed", quiet=True)
     quiet, timeout = options["quiet"], options.get("timeout") or None
     warn_once = cache(show_warning)
     earlier = {revision.number for revision in await client.revisions(name) if revision.finished_at}
@@ -221,16 +227,15 @@ async def _show_deploy(
         warn_once(text)
     headline = f"Commit {source.commit[:7]} is live as revision {source.revision} of {name}"
     if quiet:
-        click.echo(headline)
-    else:
-        await show_outcome(client, name, headline, known_notes=known_notes)
+        return await conclude_briefly(client, name, headline, revision=source.revision)
+    return await conclude(client, name, headline, revision=source.revision, known_notes=known_notes)
 
 
 async def _wait_for_build(client: Client, name: str, quiet: bool, timeout: float | None) -> GitSource:
     """Show the fetch and the builds of the requested commit. Raises an error if they fail or take too long."""
     if any(revision.state == "pre_deploy" for revision in await client.revisions(name)):
         warn(
-            f"Waiting for an earlier deploy's checkpoint or migration; `pyswarm stack cancel {name}` stops it"
+            t"Waiting for an earlier deploy's checkpoint or migration; `pyswarm stack cancel {name}` stops it"
         )
     elif not quiet:
         warn("Fetching the repository")
@@ -241,14 +246,11 @@ async def _wait_for_build(client: Client, name: str, quiet: bool, timeout: float
         ):
             source = with_last_outcome(await _wait_for_revision(client, name, quiet))
     except TimeoutError:
-        raise PyswarmError(f"timed out before the commit was built\n{continues(name)}") from None
+        raise PyswarmError(t"timed out before the commit was built\n{continues(name)}") from None
     if source.trouble:
         raise PyswarmError(source.trouble)
     if source.refused_risks:
-        raise Conflict(
-            f"commit {source.commit[:7]} is held back: {source.failure}\n"
-            f"To go ahead anyway, run `{describe_retry(source)}`"
-        )
+        raise Unconfirmed(f"commit {source.commit[:7]} is held back: {source.failure}", source.refused_risks)
     if source.failure:
         raise Invalid(f"commit {source.commit[:7]} cannot be deployed: {source.failure}\nNothing was changed")
     return source
@@ -299,12 +301,14 @@ def git() -> None:
     """Manage the git repositories that stacks are deployed from."""
 
 
-@git.command("ls")
+@git.command("ls", cls=OwnCommand)
 @format_option
 @click.option("--no-trunc", is_flag=True, help="Do not truncate output.")
 @quiet_option("Only display stack names.")
 @read_only
-async def list_sources(client: Client, format: str, no_trunc: bool, quiet: bool) -> None:
+async def list_sources(
+    client: Client, format: str, no_trunc: bool, quiet: bool
+) -> Annotated[Result[Listing], LAYOUT]:
     """List the stacks that are deployed from git, with their live and newest commits."""
     full = no_trunc or format in ("json", "yaml")
     rows: list[Row] = []
@@ -314,10 +318,8 @@ async def list_sources(client: Client, format: str, no_trunc: bool, quiet: bool)
         images = _describe_images(source, history)
         rows.append(_row(source, commit_status(source, history), images, full, is_fitted(format)))
         footer += (*deploy_warnings(source.id, list_warnings(source)), *images)
-    click.echo(formatted(rows, LAYOUT, format, quiet), nl=False)
-    if footer and format in ("", "table") and not quiet:
-        warn("\n".join(footer))
     await warn_if_rehearsal(client)
+    return listing(rows, LAYOUT, format, quiet, footer if format in ("", "table") and not quiet else ())
 
 
 def _describe_images(source: GitSource, history: Sequence[StackRevision]) -> Sequence[str]:
@@ -351,68 +353,71 @@ def _row(
     )
 
 
-@git.command()
+@git.command(cls=OwnCommand)
 @stack_argument()
 @connected
-async def pause(client: Client, name: str) -> None:
+async def pause(client: Client, name: str) -> Result:
     """Stop deploying new commits."""
     await client.change_git(ChangeGitRequest(stack=name, action="pause"))
-    click.echo(name)
+    return Result(f"New commits of {name} are not deployed", text=name)
 
 
-@git.command()
+@git.command(cls=OwnCommand)
 @stack_argument()
 @connected
-async def resume(client: Client, name: str) -> None:
+async def resume(client: Client, name: str) -> Result:
     """Resume deploying new commits. A commit that was rolled back is not redeployed."""
     await client.change_git(ChangeGitRequest(stack=name, action="resume"))
-    click.echo(name)
     await warn_if_rehearsal(client)
+    return Result(f"New commits of {name} are deployed", text=name)
 
 
-@git.command()
+@git.command(cls=OwnCommand)
 @stack_argument()
 @click.option("-d", "--detach", is_flag=True, help="Do not wait for the deploy.")
 @click.option("-q", "--quiet", is_flag=True, help="Suppress progress output.")
 @risk_options
 @connected
-async def deploy(client: Client, name: str, **options: Any) -> None:
+async def deploy(client: Client, name: str, **options: Any) -> Result[ChangedStack]:
     """Deploy the latest commit now, even if it failed or was rolled back before."""
     before = await client.git_source(name)
     if before is not None and will_ask():
         await client.expect_commit(ConnectGitRequest(stack=name, settings=before.settings))
     notes = await client.stack_notes(name)
     await client.change_git(ChangeGitRequest(stack=name, action="deploy"))
-    await _show_deploy(client, name, {**options, "paused": before is not None and before.paused}, notes.known)
+    return await _show_deploy(
+        client, name, {**options, "paused": before is not None and before.paused}, notes.known
+    )
 
 
-async def deploy_running(client: Client, source: GitSource) -> None:
+async def deploy_running(client: Client, source: GitSource) -> Result[ChangedStack]:
     notes = await client.stack_notes(source.id)
     await redeploy_commit(client, source, asks=will_ask())
-    await _show_deploy(
+    return await _show_deploy(
         client, source.id, {"detach": False, "quiet": False, "paused": source.paused}, notes.known
     )
 
 
-@git.command()
+@git.command(cls=OwnCommand)
 @click.argument("name", metavar="STACK", shell_complete=complete_stacks())
 @connected
-async def disconnect(client: Client, name: str) -> None:
+async def disconnect(client: Client, name: str) -> Result:
     """Disconnect a stack from its repository. The stack keeps running."""
     await client.change_git(ChangeGitRequest(stack=name, action="disconnect"))
-    click.echo(name)
+    return Result(f"{name} is disconnected from its repository", text=name)
 
 
-@git.command()
+@git.command(cls=OwnCommand)
 @stack_argument()
 @click.option("--rotate", is_flag=True, help="Generate a new webhook secret.")
 @connected
-async def webhook(client: Client, name: str, rotate: bool) -> None:
+async def webhook(client: Client, name: str, rotate: bool) -> Result[Webhook]:
     """Show the webhook URL and secret to enter in the git server's settings."""
     key, info = await client.git_webhook_key(name, rotate=rotate), await client.info()
     spec = info.cluster.spec if info.cluster is not None else ClusterSpec()
     origin, warning = webhook_origin(spec, info.node_addr, await client.domains() if spec.ui_domain else ())
-    click.echo(f"URL:    {origin}/hooks/git/{name}\nSecret: {key}")
     await warn_if_rehearsal(client)
     if warning:
-        warn(f"warning: {warning}")
+        show_warning(warning)
+    url = f"{origin}/hooks/git/{name}"
+    return Result(data=Webhook(url=url, secret=key), text=f"URL:    {url}\nSecret: {key}")

@@ -48,8 +48,8 @@ def with_kept_settings(settings: GitSettings, previous: GitSource | None) -> Git
     chosen = sorted(kept.keys() - {"poll", "timeout", "rehearse"})
     if chosen and settings.privileged and not (previous.settings.privileged or by_admin):
         raise Invalid(
-            f"stack {previous.id}: --privileged does not keep the git settings that {previous.author} chose "
-            f"({', '.join(chosen)}): give them again, or first run `pyswarm stack git disconnect {previous.id}`"
+            t"stack {previous.id}: --privileged does not keep the git settings that {previous.author} chose "
+            t"({', '.join(chosen)}): give them again, or first run `pyswarm stack git disconnect {previous.id}`"
         )
     if kept:
         warn(f"note: stack {previous.id} keeps these git settings: {', '.join(kept)}")

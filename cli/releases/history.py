@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 from datetime import UTC, datetime
-from typing import Any
+from typing import Annotated, Any
 
 import click
 
@@ -18,8 +18,9 @@ from cli.app import (
 )
 from cli.commands.stack import suggestion
 from cli.consent import risk_options
-from cli.lazy import GoCommand
-from cli.output.table import Layout, formatted, is_fitted, row
+from cli.output.answers import OwnCommand
+from cli.output.results import HAS_CHANGES, Listing, Result, listing
+from cli.output.table import Layout, is_fitted, row
 from cli.parsing.parameters import DURATION
 from cli.project import stack_argument
 from pyswarm.api import DeployResponse, PlanRestoreRequest, RevisionContent
@@ -40,9 +41,10 @@ from pyswarm.rules.stacks.revisions import (
     with_broken_commits,
 )
 lazy from cli.output.deploy import deploy_display
-lazy from cli.output.outcome import show_outcome
+lazy from cli.output.outcome import ChangedStack, conclude, conclude_briefly
 lazy from cli.releases.restore import plan_and_restore
-lazy from compose.plan import plan_stack, render_text
+lazy from cli.releases.results import Compared, DataPlan
+lazy from compose.plan import describe_plan, plan_stack, render_text
 lazy from compose.revisions import file_diffs, plan_inputs
 lazy from compose.short_digests import with_short_digests
 lazy from deployer.rollout import Rollout
@@ -69,13 +71,15 @@ async def _no_such_stack(client: Client, name: str) -> NotFound:
     return NoSuchObject("stack", name, await suggestion(client, name))
 
 
-@click.command(cls=GoCommand)
+@click.command(cls=OwnCommand)
 @stack_argument()
 @format_option
 @click.option("--no-trunc", is_flag=True, help="Do not truncate output.")
 @quiet_option("Only display revision numbers.")
 @read_only
-async def history(client: Client, name: str, format: str, no_trunc: bool, quiet: bool) -> None:
+async def history(
+    client: Client, name: str, format: str, no_trunc: bool, quiet: bool
+) -> Annotated[Result[Listing], HISTORY]:
     """List the revisions of a stack, newest first.
 
     A git commit that failed before it could become a revision is listed without a number.
@@ -90,7 +94,7 @@ async def history(client: Client, name: str, format: str, no_trunc: bool, quiet:
         _row(each, each == current(revisions), full, is_fitted(format))
         for each in reversed(revisions if quiet else entries)
     ]
-    click.echo(formatted(rows, HISTORY, format, quiet), nl=False)
+    return listing(rows, HISTORY, format, quiet)
 
 
 def _row(revision: StackRevision, is_current: bool, full: bool, whole_error: bool) -> Row:
@@ -118,7 +122,7 @@ def _row(revision: StackRevision, is_current: bool, full: bool, whole_error: boo
     )
 
 
-@click.command(cls=GoCommand)
+@click.command(cls=OwnCommand)
 @stack_argument(following="revision")
 @click.argument("first", metavar="[A]", type=REVISION, required=False)
 @click.argument("second", metavar="[B]", type=REVISION, required=False)
@@ -127,7 +131,7 @@ def _row(revision: StackRevision, is_current: bool, full: bool, whole_error: boo
 @connected
 async def diff(
     client: Client, name: str, first: int | None, second: int | None, exit_code: bool, reveal: bool
-) -> None:
+) -> Result[Compared]:
     """Show what changed between two revisions of a stack.
 
     Without revisions, show what the newest revision changed. With only A, compare A with the current revision.
@@ -143,8 +147,8 @@ async def diff(
     new = (await client.revision(name, second, reveal=reveal)).content
     labels = f"revision {first}" if first else "nothing", f"revision {second}"
     warn(f"Comparing {labels[0]} with {labels[1]}")
-    if _show_changes(revisions, old, new, labels, reveal) and exit_code:
-        click.get_current_context().exit(3)
+    compared = _show_changes(revisions, old, new, labels, reveal)
+    return Result(data=compared, exit_code=HAS_CHANGES if exit_code and compared["has_changes"] else 0)
 
 
 def _show_changes(
@@ -153,8 +157,8 @@ def _show_changes(
     new: RevisionContent,
     labels: tuple[str, str],
     reveal: bool,
-) -> bool:
-    """Print the changes to the files and then to the specs, and return whether there are any."""
+) -> Compared:
+    """Print the changes to the files and then to the specs, and return them."""
     diffs = file_diffs(old, new, labels, reveal=reveal)
     for lines in diffs.values():
         for line in lines:
@@ -164,10 +168,10 @@ def _show_changes(
     click.echo(render_text(with_short_digests(plan, revisions)), nl=False)
     if diffs and not reveal:
         warn("note: --reveal shows the files' lines, with their values")
-    return bool(diffs) or not plan.empty
+    return Compared(**describe_plan(plan), has_changes=bool(diffs) or not plan.empty, files=diffs)
 
 
-@click.command(cls=GoCommand)
+@click.command(cls=OwnCommand)
 @stack_argument(following="revision")
 @click.argument("number", metavar="[REVISION]", type=REVISION, required=False)
 @click.option("-d", "--detach/--no-detach", default=False, help="Do not wait for the services to converge.")
@@ -190,14 +194,13 @@ def _show_changes(
 @connected
 async def rollback(
     client: Client, name: str, number: int | None, dry_run: bool, reveal: bool, **options: Any
-) -> None:
+) -> Result[ChangedStack] | Result[DataPlan] | Result[Compared]:
     """Return a whole stack to an earlier revision, by default the last one that worked.
 
     Services, configs and secrets are restored in one transaction. Data is touched only with --with-data.
     """
     if options["with_data"]:
-        await _roll_back_with_data(client, name, number or 0, dry_run, reveal=reveal, **options)
-        return
+        return await _roll_back_with_data(client, name, number or 0, dry_run, reveal=reveal, **options)
     revisions = await history_of(client, name)
     keep_secrets, skipped = options["keep_secrets"], options["skipped_steps"]
     planned = await client.rollback_stack(
@@ -208,39 +211,42 @@ async def rollback(
     warn(f"Rolling {name} back to revision {target} on {current_app().cluster_description}")
     if dry_run or not options["quiet"]:
         running = (await client.revision(name, reveal=reveal)).content
-        _show_changes(revisions, running, planned.restored, ("running", f"revision {target}"), reveal)
-    if dry_run:
-        for text in planned.warnings:
-            show_warning(text)
-        return
+        compared = _show_changes(
+            revisions, running, planned.restored, ("running", f"revision {target}"), reveal
+        )
+        if dry_run:
+            for text in planned.warnings:
+                show_warning(text)
+            return Result(f"{name} would return to revision {target}", compared, text="")
     response = await client.rollback_stack(name, target, keep_secrets=keep_secrets, skipped_steps=skipped)
     left_data = response.left_data if options["detach"] else ()  # otherwise it is reported after the rollout
     for warning in (*(response.plain_warnings or ()), *left_data):
         show_warning(str(warning))
     for line in filter(None, (action_line(action, with_id=False) for action in response.actions)):
         click.echo(line)
+    revision = _revision_of(response)
     if not options["detach"]:
-        revision = _revision_of(response)
         async with (
             reporting_left_data(client, show_warning, response.left_data, stack=name),
             deploy_display(quiet=options["quiet"], verify_lines=False) as show,
         ):
             await Rollout(client, show, options["timeout"]).follow(revision)
-        if not options["quiet"]:
-            headline = f"{name} is rolled back (revision {revision.number})"
-            await show_outcome(client, name, headline, brief=True)
+    headline = f"{name} is {'being ' if options['detach'] else ''}rolled back (revision {revision.number})"
+    if options["detach"] or options["quiet"]:
+        return await conclude_briefly(client, name, headline, revision=revision.number, quiet=True)
+    return await conclude(client, name, headline, revision=revision.number, brief=True)
 
 
 async def _roll_back_with_data(
     client: Client, name: str, number: int, dry_run: bool, *, quiet: bool, with_data: bool, **others: Any
-) -> None:
+) -> Result[ChangedStack] | Result[DataPlan]:
     if any(others.values()):
         raise click.UsageError(
             "--with-data cannot be combined with --detach, --keep-secrets, --skip-step, --timeout or --reveal"
         )
     check_name(name)
     request = PlanRestoreRequest(stack=name, goal="checkpoint", revision=number)
-    await plan_and_restore(client, request, dry_run=dry_run, quiet=quiet)
+    return await plan_and_restore(client, request, dry_run=dry_run, quiet=quiet)
 
 
 def _revision_of(response: DeployResponse) -> StackRevision:

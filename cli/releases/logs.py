@@ -4,13 +4,14 @@ from typing import Any
 
 import click
 
-from cli.app import connected, read_only, warn
-from cli.commands.logs import logs, show_logs
-from cli.lazy import GoCommand
+from cli.app import connected, read_only
+from cli.commands.logs import LogLine, logs, show_logs
+from cli.output.answers import OwnCommand
+from cli.output.results import Result
 from cli.project import complete_stack_services, stack_argument
 from cli.releases.history import REVISION
 from cli.releases.services import find_services
-from pyswarm.api import LogsRequest
+from pyswarm.api import LogsRequest, ReleaseLog
 from pyswarm.errors import NotFound
 from pyswarm.identity.stack_names import member_key, member_name
 from pyswarm.plumbing.printable import plain_lines
@@ -29,7 +30,7 @@ _HEADINGS = {
 _LOG_OPTIONS = [each for each in logs.params if each.name not in ("names", "everything", "project_name")]
 
 
-@click.command("logs", cls=GoCommand, params=_LOG_OPTIONS)
+@click.command("logs", cls=OwnCommand, params=_LOG_OPTIONS, events=lambda: LogLine)
 @stack_argument(following="service")
 @click.argument("services", nargs=-1, metavar="[SERVICE...]", shell_complete=complete_stack_services)
 @connected
@@ -56,29 +57,31 @@ async def _full_name(client: Client, stack: str, name: str) -> str:
     return service.spec.name
 
 
-@click.command("deploy-log", cls=GoCommand)
+@click.command("deploy-log", cls=OwnCommand)
 @stack_argument(following="revision")
 @click.argument("number", metavar="[REVISION]", type=REVISION, required=False)
 @click.option("--commit", default="", help="Select the deploy of this git commit, even if its build failed.")
 @read_only
-async def deploy_log(client: Client, name: str, number: int | None, commit: str) -> None:
+async def deploy_log(client: Client, name: str, number: int | None, commit: str) -> Result[ReleaseLog]:
     """Show the build and pre_deploy output of a revision, by default of the newest deploy."""
     check_name(name)
     if number and commit:
         raise click.UsageError("give either a revision or --commit")
     log = await client.release_log(name, number or 0, commit=commit.lower())
+    lines: list[str] = []
     for section in log.sections:
         heading = (
             "Checkpoint" if section.service == STEP else _HEADINGS[section.phase].format(section.service)
         )
-        click.secho(f"==> {heading}", bold=True)
-        click.echo("\n".join(plain_lines(section.text)))
+        lines += (click.style(f"==> {heading}", bold=True), "\n".join(plain_lines(section.text)))
     release = f"Revision {log.number}" if log.number else f"Commit {log.commit[:7]}"
     sources = () if log.number else await client.git_sources()
     errors = {entry.commit: entry.error for source in sources if source.id == name for entry in source.broken}
+    notes: list[str] = []
     if log.running:
-        warn(f"{release} is still being deployed")
+        notes = [f"{release} is still being deployed"]
     elif error := errors.get(log.commit):
-        warn("\n".join(plain_lines(f"{release} cannot be deployed: {error}")))
+        notes = plain_lines(f"{release} cannot be deployed: {error}")
     elif not log.sections:
-        warn(f"{release} has no build or pre_deploy output")
+        notes = [f"{release} has no build or pre_deploy output"]
+    return Result(data=log, text="".join(f"{line}\n" for line in lines), notes=notes)

@@ -2,10 +2,13 @@
 
 import click
 
-from cli.app import connected, warn
+from cli.app import connected, show_warning
 from cli.lazy import LazyGroup
+from cli.output.answers import OwnCommand
+from cli.output.results import Result
 from cli.project import stack_argument
 from pyswarm.api import MaintenanceRequest, MaintenanceResponse
+from pyswarm.next_steps import advised
 from pyswarm.operations.maintenance import switch_maintenance
 from pyswarm.rules.domains.maintenance_page import MAX_MESSAGE
 from pyswarm.rules.stacks.names import check_name
@@ -17,35 +20,37 @@ def maintenance() -> None:
     """Show visitors a maintenance page instead of a stack's sites."""
 
 
-@maintenance.command("on")
+@maintenance.command("on", cls=OwnCommand)
 @stack_argument()
 @click.option("--message", default="", help=f"Plain text for the page, up to {MAX_MESSAGE} characters.")
 @connected
-async def turn_on(client: Client, name: str, message: str) -> None:
+async def turn_on(client: Client, name: str, message: str) -> Result:
     """Answer the stack's domains with the maintenance page and status 503.
 
     Its services keep running. The page stays through deploys, until you turn it off.
     """
     check_name(name)
     state = await switch_maintenance(client, MaintenanceRequest(stack=name, action="on", message=message))
-    click.echo(
-        f"Visitors of {name} get the maintenance page. End it with `pyswarm stack maintenance off {name}`"
-    )
     _warn_of_absent_nodes(state)
+    return Result(
+        advised(
+            t"Visitors of {name} get the maintenance page. End it with `pyswarm stack maintenance off {name}`"
+        )
+    )
 
 
-@maintenance.command("off")
+@maintenance.command("off", cls=OwnCommand)
 @stack_argument()
 @connected
-async def turn_off(client: Client, name: str) -> None:
+async def turn_off(client: Client, name: str) -> Result:
     """Let visitors reach the stack's services again."""
     check_name(name)
     state = await switch_maintenance(client, MaintenanceRequest(stack=name, action="off"))
     remark = ", but the page stays until its data is in place and its services run" if state.is_shown else ""
-    click.echo(f"Maintenance of {name} is off{remark}")
     _warn_of_absent_nodes(state)
+    return Result(f"Maintenance of {name} is off{remark}")
 
 
 def _warn_of_absent_nodes(state: MaintenanceResponse) -> None:
     for node in state.absent:
-        warn(f"warning: node {node} is unreachable, so its proxy has not confirmed the change")
+        show_warning(f"node {node} is unreachable, so its proxy has not confirmed the change")

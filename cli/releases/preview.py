@@ -1,22 +1,23 @@
 """`pyswarm preview`: lists and removes previews, and lets them use other objects. `deploy --preview` makes one."""
 
 from collections.abc import Sequence
-from typing import Literal
+from typing import Annotated, Literal
 
 import click
 
 from cli.app import connected, current_app, format_option, frees_space, quiet_option, warn
 from cli.completers import complete_stacks
 from cli.lazy import LazyGroup
+from cli.output.answers import OwnCommand
+from cli.output.results import Listing, Result, listing
 from cli.output.status import state, waiting_branches
-from cli.output.table import Layout, formatted, row
-from cli.removal import wait_for_data
+from cli.output.table import Layout, row
+from cli.removal import Removed, wait_for_data
 from cli.summaries import fetch_summaries
 from pyswarm.api import AllowInPreviewsRequest
 from pyswarm.docker import human
 from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import PermissionDenied
-from pyswarm.objects import Preview
 from pyswarm.operations.removal import wait_until_gone
 from pyswarm.rules.domains.descriptions import utc
 lazy from pyswarm.client import Client
@@ -33,12 +34,14 @@ def preview() -> None:
     """Manage previews, the short-lived copies of a stack. `pyswarm deploy --preview NAME` makes one."""
 
 
-@preview.command("ls")
+@preview.command("ls", cls=OwnCommand)
 @click.argument("stack", required=False, shell_complete=complete_stacks())
 @format_option
 @quiet_option("Only display names.")
 @connected
-async def list_previews(client: Client, stack: str | None, format: str, quiet: bool) -> None:
+async def list_previews(
+    client: Client, stack: str | None, format: str, quiet: bool
+) -> Annotated[Result[Listing], LAYOUT]:
     """List the previews of all stacks, or of one."""
     names = [record.id for record in await client.previews() if stack in (None, record.id)]
     summaries, now = await fetch_summaries(client, names), current_app().now()
@@ -58,18 +61,17 @@ async def list_previews(client: Client, stack: str | None, format: str, quiet: b
         for each in summary.previews
         if (details := each.preview)
     ]
-    click.echo(formatted(rows, LAYOUT, format, quiet), nl=False)
-    for line in (line for summary in summaries for line in waiting_branches(summary)):
-        warn(line)
+    notes = [line for summary in summaries for line in waiting_branches(summary)]
+    return listing(rows, LAYOUT, format, quiet, notes)
 
 
-@preview.command("rm")
+@preview.command("rm", cls=OwnCommand)
 @click.argument("stack", shell_complete=complete_stacks())
 @click.argument("names", nargs=-1, required=True, metavar="NAME...")
 @click.option("-d", "--detach", is_flag=True, help="Do not wait for the removal.")
 @frees_space
 @connected
-async def remove(client: Client, stack: str, names: Sequence[str], detach: bool) -> None:
+async def remove(client: Client, stack: str, names: Sequence[str], detach: bool) -> Result[Removed]:
     """Remove previews, with their volumes, variables and images.
 
     A branch gets its preview again with its next push. A preview that does not exist is no error."""
@@ -83,21 +85,17 @@ async def remove(client: Client, stack: str, names: Sequence[str], detach: bool)
     for name in names:
         if name not in existing:
             warn(f"Stack {stack} has no preview {name}{did_you_mean(name, sorted(existing))}")
-    await remove_previews(
-        client, list(dict.fromkeys(existing[name] for name in names if name in existing)), detach
-    )
-
-
-async def remove_previews(client: Client, previews: Sequence[Preview], detach: bool) -> None:
+    previews = list(dict.fromkeys(existing[name] for name in names if name in existing))
     for each in previews:
         await client.remove_stack(each.stack, only_preview=True)
         click.echo(f"Removing preview {each.name} of {each.of}, with its volumes")
     for each in () if detach else previews:
         await wait_until_gone(client, each.stack, warn, current_app().clock)
         await wait_for_data(client, each)
+    return Result(data=Removed(removed=[each.stack for each in previews]))
 
 
-@preview.command()
+@preview.command(cls=OwnCommand)
 @click.argument("stack", shell_complete=complete_stacks())
 @click.argument("kind", type=click.Choice(("network", "volume", "secret", "config")), metavar="KIND")
 @click.argument("name")
@@ -109,9 +107,9 @@ async def allow(
     kind: Literal["network", "volume", "secret", "config"],
     name: str,
     revoke: bool,
-) -> None:
+) -> Result:
     """Let a stack's previews use an external network, volume, secret or config. Needs the admin role.
 
     Everyone who can push a branch can then read and change what the object holds or leads to."""
     await client.allow_in_previews(AllowInPreviewsRequest(stack=stack, kind=kind, name=name, revoke=revoke))
-    click.echo(f"The previews of {stack} may {'no longer' if revoke else 'now'} use {kind} {name}")
+    return Result(f"The previews of {stack} may {'no longer' if revoke else 'now'} use {kind} {name}")

@@ -2,15 +2,16 @@
 
 from collections.abc import Mapping
 
-import click
-
-from cli.app import current_app, show_warning, warn
-from cli.output.outcome import show_outcome
+from cli.app import current_app, show_warning
+from cli.consent import show_risks
+from cli.output.outcome import ChangedStack, conclude
 from cli.output.replacing import showing_steps
+from cli.output.results import Result
+from cli.releases.results import DataPlan, show_plan
 from pyswarm.api import PlanRefreshRequest, RefreshedVolume, RefreshPlan, UnmatchedCause
+from pyswarm.next_steps import advised
 from pyswarm.operations.backups.refresh import find_refresh_risks, plan_refresh, refresh_stack
 from pyswarm.operations.backups.restore_wording import describe_origin
-from pyswarm.plumbing.printable import plain
 from pyswarm.rules.backups.times import format_time
 from pyswarm.rules.tasks.closure import open_command
 lazy from pyswarm.client import Client
@@ -25,31 +26,30 @@ _UNMATCHED: Mapping[UnmatchedCause, str] = {
 }
 
 
-async def plan_and_refresh(client: Client, request: PlanRefreshRequest, *, dry_run: bool) -> None:
+async def plan_and_refresh(
+    client: Client, request: PlanRefreshRequest, *, dry_run: bool
+) -> Result[ChangedStack] | Result[DataPlan]:
     async with showing_steps() as show:
         refresh = await plan_refresh(client, request, show)
     plan = refresh.plan
-    _show_plan(plan, request)
+    planned = show_plan(plan.stack, _describe_plan(plan, request))
     for text in refresh.warnings:
         show_warning(text)
     risks = await find_refresh_risks(client, refresh)
     if dry_run:
-        for risk in risks:
-            show_warning(risk.text)
-        return
+        show_risks(risks)
+        return planned
     # This asks before the status line begins, which would overwrite the question.
     assert client.consent is not None
     client.consent.announce(risks)
     async with showing_steps() as show:
         replaced = await refresh_stack(client, refresh, show)
-    await show_outcome(
-        client, plan.stack, f"{plan.stack} has a copy of the data of {plan.source}", brief=True
-    )
-    if replaced.way_back:
-        warn(f"To undo this, run `{replaced.way_back}`")
+    notes = [advised(t"To undo this, run `{replaced.way_back}`")] if replaced.way_back else []
+    headline = f"{plan.stack} has a copy of the data of {plan.source}"
+    return await conclude(client, plan.stack, headline, brief=True, notes=notes)
 
 
-def _show_plan(plan: RefreshPlan, request: PlanRefreshRequest) -> None:
+def _describe_plan(plan: RefreshPlan, request: PlanRefreshRequest) -> list[str]:
     time = (
         f"of {format_time(plan.past.at)}, from {describe_origin(plan.past)}" if plan.past else "as it is now"
     )
@@ -94,8 +94,7 @@ def _show_plan(plan: RefreshPlan, request: PlanRefreshRequest) -> None:
             f"  {plan.stack} stays open, so its services can act on the copied data, as by sending mail. To prevent "
             f"that, first run `pyswarm stack close {plan.stack}`."
         )
-    for line in lines:
-        click.echo(plain(line))
+    return lines
 
 
 def _describe_volume(volume: RefreshedVolume) -> str:

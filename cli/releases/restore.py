@@ -2,22 +2,25 @@
 
 import click
 
-from cli.app import connected, current_app, show_warning, warn
+from cli.app import connected, current_app, show_warning
 from cli.backups.selection import parse_time
-from cli.consent import confirm_plan, risk_options
-from cli.output.outcome import show_outcome
+from cli.consent import confirm_plan, risk_options, show_risks
+from cli.output.answers import OwnCommand
+from cli.output.outcome import ChangedStack, conclude, conclude_briefly
 from cli.output.replacing import showing_steps
+from cli.output.results import Result
 from cli.project import stack_argument
 from cli.releases.refresh import plan_and_refresh
+from cli.releases.results import DataPlan, show_plan
 from pyswarm.api import PlanRefreshRequest, PlanRestoreRequest, RestorePlan
+from pyswarm.next_steps import advised
 from pyswarm.operations.backups import restore_wording as wording
 from pyswarm.operations.backups.stack_restore import find_restore_risks, plan_restore, restore_stack
-from pyswarm.plumbing.printable import plain
 from pyswarm.rules.stacks.names import check_name
 lazy from pyswarm.client import Client
 
 
-@click.command()
+@click.command(cls=OwnCommand)
 @stack_argument()
 @click.option(
     "--at",
@@ -56,7 +59,7 @@ async def restore(
     only: tuple[str, ...],
     excluded: tuple[str, ...],
     dry_run: bool,
-) -> None:
+) -> Result[ChangedStack] | Result[DataPlan]:
     """Return a stack's code and data to an earlier time, by default the newest that can be reached.
 
     `pyswarm stack backups` lists the times. Without a time, only lost volumes go back, if there are any. The stack runs
@@ -71,45 +74,40 @@ async def restore(
     if source is not None:
         check_name(source)
         refresh = PlanRefreshRequest(stack=name, source=source, at=until, only=only, excluded=excluded)
-        await plan_and_refresh(client, refresh, dry_run=dry_run)
-        return
+        return await plan_and_refresh(client, refresh, dry_run=dry_run)
     request = PlanRestoreRequest(
         stack=name, goal="undo" if undo else "time", at=until, only=only, excluded=excluded
     )
-    await plan_and_restore(client, request, dry_run=dry_run)
+    return await plan_and_restore(client, request, dry_run=dry_run)
 
 
 async def plan_and_restore(
     client: Client, request: PlanRestoreRequest, *, dry_run: bool, quiet: bool = False
-) -> None:
+) -> Result[ChangedStack] | Result[DataPlan]:
     async with showing_steps() as show:
         plan = await plan_restore(client, request, show)
-    if dry_run or not quiet:
-        _show_plan(plan, request)
+    planned = show_plan(plan.stack, _describe_plan(plan, request), quiet=quiet and not dry_run)
     for text in plan.warnings:
         show_warning(text)
     if dry_run:
-        for risk in await find_restore_risks(client, plan):
-            show_warning(risk.text)
-        return
+        show_risks(await find_restore_risks(client, plan))
+        return planned
     # This asks before the status line begins, which would overwrite the question.
     confirm_plan(client, await find_restore_risks(client, plan))
     async with showing_steps() as show:
         restored = await restore_stack(client, plan, show)
-    if not quiet:
-        await show_outcome(client, plan.stack, wording.describe_outcome(plan), brief=True)
-    for data in restored.beyond_undo:
-        warn(str(data))
+    headline, notes = wording.describe_outcome(plan), [str(data) for data in restored.beyond_undo]
     if restored.way_back:
-        warn(f"To undo this, run `{restored.way_back}`")
+        notes.append(advised(t"To undo this, run `{restored.way_back}`"))
+    if quiet:
+        return await conclude_briefly(client, plan.stack, headline, quiet=True, notes=notes)
+    return await conclude(client, plan.stack, headline, brief=True, notes=notes)
 
 
-def _show_plan(plan: RestorePlan, request: PlanRestoreRequest) -> None:
+def _describe_plan(plan: RestorePlan, request: PlanRestoreRequest) -> list[str]:
     app = current_app()
     text = wording.describe_plan(plan, request.at, app.now())
     width = max(len(title) for title, _ in text.rows)
     details = (text.deviation, *(f"{title:{width}}  {fate}" for title, fate in text.rows), text.pause)
     lines = [f"Restoring {plan.stack} on {app.cluster_description} to {text.goal}"]
-    lines += [f"  {detail}" for detail in details if detail]
-    for line in lines:
-        click.echo(plain(line))
+    return lines + [f"  {detail}" for detail in details if detail]

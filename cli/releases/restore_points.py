@@ -3,18 +3,21 @@
 import math
 from collections.abc import Mapping
 from datetime import UTC, datetime
+from typing import Annotated
 
 import click
 
-from cli.app import format_option, quiet_option, read_only, show_warning, warn
+from cli.app import format_option, quiet_option, read_only, show_warning
 from cli.commands.stack import suggestion
-from cli.lazy import GoCommand
-from cli.output.table import Layout, formatted, row
+from cli.output.answers import OwnCommand
+from cli.output.results import Listing, Result, listing
+from cli.output.table import Layout, row
 from cli.project import stack_argument
 from pyswarm.api import LogRange
 from pyswarm.docker.gotemplate import Row
 from pyswarm.errors import NoSuchObject
 from pyswarm.identity.stack_names import stack_of
+from pyswarm.next_steps import advised
 from pyswarm.objects import RestorePoint
 from pyswarm.operations.backups import restore_wording as wording
 from pyswarm.rules.backups.omissions import describe_omission
@@ -29,31 +32,32 @@ BACKUPS = Layout(
 )
 
 
-@click.command(cls=GoCommand)
+@click.command(cls=OwnCommand)
 @stack_argument()
 @format_option
 @quiet_option("Only display times.")
 @read_only
-async def backups(client: Client, name: str, format: str, quiet: bool) -> None:
+async def backups(client: Client, name: str, format: str, quiet: bool) -> Annotated[Result[Listing], BACKUPS]:
     """List a stack's restore points, newest first.
 
     These are its backups, its checkpoints from before deploys, the data that was replaced, and its removal. Within
     the range of a `log`, its database can return to any second.
     """
     check_name(name)
-    listing = await client.restore_points(name)
+    found = await client.restore_points(name)
     volumes = [volume for volume in await client.volumes() if stack_of(volume) == name]
     titles = wording.name_volumes(volumes)
-    rows = [(point.at, _point_row(point, titles)) for point in listing.restore_points]
-    rows += [(log.end, _range_row(log, titles)) for log in wording.select_ranges(listing)]
+    rows = [(point.at, _point_row(point, titles)) for point in found.restore_points]
+    rows += [(log.end, _range_row(log, titles)) for log in wording.select_ranges(found)]
     if not (rows or volumes or await client.revisions(name)):
         raise NoSuchObject("stack", name, await suggestion(client, name))
     rows.sort(key=lambda timed: timed[0], reverse=True)
-    click.echo(formatted([cells for _, cells in rows], BACKUPS, format, quiet), nl=False)
-    for warning in wording.list_warnings(listing):
+    for warning in wording.list_warnings(found):
         show_warning(warning)
-    if not rows and not listing.warnings:
-        warn(f"Stack {name} has no backups yet: see `pyswarm backup --status`.")
+    advice = advised(t"Stack {name} has no backups yet: see `pyswarm backup --status`.")
+    return listing(
+        [cells for _, cells in rows], BACKUPS, format, quiet, () if rows or found.warnings else [advice]
+    )
 
 
 def _point_row(point: RestorePoint, titles: Mapping[str, str]) -> Row:

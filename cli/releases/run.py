@@ -14,10 +14,12 @@ from cli.app import connected, current_app, show_warning, warn
 from cli.compose.run import Foreground, has_input
 from cli.exec_streams import terminals
 from cli.first_run import OneOff, advise_before_deploy
-from cli.lazy import GoCommand
+from cli.output.answers import OwnCommand
+from cli.output.results import Ran, Result, conclude_run
 from cli.parsing import values
 from cli.project import complete_stack_services, current_project, is_service_of_project, stack_argument
 from cli.releases.services import find_services
+from cli.reply import wants_json
 from deployer.projects.containers import exit_code
 from pyswarm.api import LogsRequest
 from pyswarm.errors import Invalid, NoSuchObject, NotFound, PyswarmError
@@ -45,7 +47,7 @@ def _before_command(args: list[str]) -> list[str]:
     return args[: args.index("--")] if "--" in args else args
 
 
-class _RunCommand(GoCommand):
+class _RunCommand(OwnCommand):
     """Refuses options that were probably meant for the container's command, as in `db psql -h db`."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
@@ -71,7 +73,7 @@ class _RunCommand(GoCommand):
         return []
 
 
-@click.command(cls=_RunCommand)
+@click.command(cls=_RunCommand, takes_values=["env", "entrypoint", "command"])
 @click.option("--entrypoint", help="Override the entrypoint of the image.")
 @click.option("-e", "--env", multiple=True, help="Set environment variables.")
 @click.option("-T", "--no-tty", is_flag=True, help="Do not allocate a terminal.")
@@ -81,7 +83,9 @@ class _RunCommand(GoCommand):
 @click.argument("service", metavar="SERVICE", shell_complete=complete_stack_services)
 @click.argument("command", nargs=-1, type=click.UNPROCESSED, metavar="[-- COMMAND [ARGS]...]")
 @connected
-async def run(client: Client, name: str, service: str, command: tuple[str, ...], **options: Any) -> None:
+async def run(
+    client: Client, name: str, service: str, command: tuple[str, ...], **options: Any
+) -> Result[Ran]:
     """Run a command once with a service's image, environment, secrets, networks and volumes.
 
     The exit code is the command's. If the service is a scheduled job and you give no command or options, the job
@@ -99,7 +103,7 @@ async def run(client: Client, name: str, service: str, command: tuple[str, ...],
     if found.spec.cron is not None and not command and not any(options.values()):
         code = await _run_job(client, found)
     else:
-        tty = not options["no_tty"] and terminals()
+        tty = not options["no_tty"] and terminals() and not wants_json()
         stdin = tty or has_input()
         spec = one_off(found.spec, f"run-{RandomIds().new_id()[:10]}", command)
         spec = with_container(
@@ -108,7 +112,7 @@ async def run(client: Client, name: str, service: str, command: tuple[str, ...],
         job = await client.create(without_logging(spec), resolve_image="never")
         assert isinstance(job, Service), "the manager returns the service that it created"
         code = await Foreground(client, job, _Watcher(client, job), tty, stdin).run(remove=True)
-    click.get_current_context().exit(code)
+    return conclude_run(code)
 
 
 def _as_words(options: Mapping[str, Any]) -> list[str]:

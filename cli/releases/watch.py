@@ -7,17 +7,20 @@ from collections.abc import Awaitable, Callable, Collection
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
+from typing import TypedDict
 
 import click
 
 from cli.app import current_app, warn
 from cli.consent import for_next_change
 from cli.interrupts import omit_interrupt_note
+from cli.output.answers import emit
 from cli.output.deploy import changes_anything
 from cli.output.errors import error_text
 from cli.output.status_line import StatusLine
 from cli.releases import watched_paths
 from cli.releases.watched_paths import WatchedPaths
+from cli.reply import wants_json
 from cli.summaries import fetch_summary
 from deployer import deployment, events
 from deployer.binds.declared import project_path
@@ -97,6 +100,13 @@ class _Round:
 def _names(paths: Collection[str]) -> str:
     names = sorted({Path(path).name for path in paths if not Path(path).is_dir()})
     return plain(human.list_first(names, 1))
+
+
+class WatchRound(TypedDict):
+    at: float
+    saved: str
+    message: str
+    succeeded: bool
 
 
 class Watch:
@@ -210,7 +220,11 @@ class Watch:
         else:
             revision = f" (revision {response.stack_revision.number})" if response.stack_revision else ""
             outcome = "deployed" if changes_anything(response.actions) else "up to date"
-            self._say(current, f"{outcome} in {seconds:.1f} s{revision}{addresses and ': '}{addresses}")
+            self._say(
+                current,
+                f"{outcome} in {seconds:.1f} s{revision}{addresses and ': '}{addresses}",
+                succeeded=True,
+            )
             self._earlier_notes, self._notes = self._notes, set()
             await self._leave_out_data(client, stack)
 
@@ -269,9 +283,12 @@ class Watch:
         )
         return replace(options, release=release, resolve_image=resolve, listings=self._listings)
 
-    def _say(self, current: _Round, text: str) -> None:
+    def _say(self, current: _Round, text: str, *, succeeded: bool = False) -> None:
         self._status.clear()
-        click.echo(f"{time.strftime('%H:%M:%S')} {current.saved}{current.saved and ': '}{text}")
+        if wants_json():
+            emit([WatchRound(at=time.time(), saved=current.saved, message=text, succeeded=succeeded)])
+        else:
+            click.echo(f"{time.strftime('%H:%M:%S')} {current.saved}{current.saved and ': '}{text}")
 
     def _note_once(self, text: str) -> None:
         """Print a note, unless this round or the last successful one has done so."""

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import click
 
-from cli.app import App, warn, warn_of_ignored
+from cli.app import App, show_warning, warn, warn_of_ignored
 from cli.consent import confirm_loss
 from cli.output.address_pools import pool_hint
 from cli.output.autolock import UNLOCK_HINT
@@ -245,8 +245,8 @@ def add_nodes(app: App, addresses: Sequence[Address], role: str, request: Reques
             )
     cluster, progress = app.run(_describe), _Progress()
     if cluster.info.version != __version__:
-        warn(
-            f"warning: the cluster runs pyswarm {cluster.info.version}, and new nodes get this machine's {__version__}"
+        show_warning(
+            f"the cluster runs pyswarm {cluster.info.version}, and new nodes get this machine's {__version__}"
         )
     jobs: list[_Job] = []
     problems: list[str] = []

@@ -71,8 +71,8 @@ async def _refuse_unfinished(client: Client, specs: StackSpecs, copies: Sequence
     for volume in await client.volumes() if names else ():
         if (name := volume.spec.name) in names and UNFINISHED_LABEL in volume.spec.labels:
             raise Conflict(
-                f"the copy into volume {name} did not finish: repeat it with `--bind {paths[name]}=copy`, or run "
-                f"`pyswarm volume rm {name}`"
+                t"the copy into volume {name} did not finish: repeat it with `--bind {paths[name]}=copy`, or run "
+                t"`pyswarm volume rm {name}`"
             )
 
 
@@ -203,7 +203,7 @@ class _Copier:
                 ):
                     await self._client.wait_for_change(("type", "task"))
         except TimeoutError:
-            raise Unavailable("the services did not stop for the copy: see `pyswarm stack ps`") from None
+            raise Unavailable(t"the services did not stop for the copy: see `pyswarm stack ps`") from None
 
     async def _fill(self, name: str, node: Node, *, from_node: bool) -> None:
         client, sources, labels = self._client, self._sources[name], stack_labels(self._specs.stack)
@@ -212,7 +212,7 @@ class _Copier:
         if existing := await copies_of(client, [name], must_answer=node.id):
             host = existing[0].node.description.hostname
             raise Conflict(
-                f"node {host} already has a volume {name}: remove it with `pyswarm volume rm {name}`"
+                t"node {host} already has a volume {name}: remove it with `pyswarm volume rm {name}`"
             )
         await client.bind(await client.get(Volume, volume.id), node.id)
         host = node.description.hostname

@@ -177,9 +177,9 @@ def _copied(bind: Bind, facts: Facts, root: str) -> InVolume:
     if bind.mode_from_option or running:
         volume = facts.deployed.volume_name(root)
         raise Invalid(
-            f"{bind.path} is not copied, because volume {volume} exists and may hold newer data. Deploy without "
-            "`copy` to keep that data. To replace it, "
-            f"first remove the services that use it and run `pyswarm volume rm {volume}`"
+            t"{bind.path} is not copied, because volume {volume} exists and may hold newer data. Deploy without "
+            t"`copy` to keep that data. To replace it, "
+            t"first remove the services that use it and run `pyswarm volume rm {volume}`"
         )
     return decision
 

@@ -107,7 +107,9 @@ async def build_images(
         except PyswarmError as error:
             output = "".join(f"\n  {line}" for line in tail.lines())
             cause = masker.mask_text(str(error))
-            raise reworded(error, f"services.{build.service}.build: {cause}{output}") from None
+            failure = reworded(error, f"services.{build.service}.build: {cause}{output}")
+            failure.error_code = "build-failed"
+            raise failure from None
         digests.update(built["digests"])
         image_ids.update((name, built["id"]) for name in built["digests"])
         on_event(BuildFinished(build.image))

@@ -150,8 +150,8 @@ class Cutover:
         """Continue a migration that was interrupted while it was starting the stacks in pyswarm."""
         if changed := [name for found in await self._docker.survey() for name in found]:
             raise Conflict(
-                f"{', '.join(changed)} was started or removed in Docker since the migration was interrupted: to keep "
-                f"Docker's data, run `pyswarm migrate --back --discard-changes {self._names}`"
+                t"{', '.join(changed)} was started or removed in Docker since the migration was interrupted: to keep "
+                t"Docker's data, run `pyswarm migrate --back --discard-changes {self._names}`"
             )
         await self._start(timeout, await self._deployments())
 
@@ -383,8 +383,8 @@ class Cutover:
             if home not in ("", self._record.engine(volume.node).node_id):
                 host = (await self._client.get(Node, home)).description.hostname
                 raise Conflict(
-                    f"volume {volume.name} is now on node {host}, but the original Docker volume is on node "
-                    f"{volume.node}: first run `pyswarm volume move {volume.name} {volume.node}`"
+                    t"volume {volume.name} is now on node {host}, but the original Docker volume is on node "
+                    t"{volume.node}: first run `pyswarm volume move {volume.name} {volume.node}`"
                 )
 
     async def _changed_volumes(self, volumes: Sequence[VolumeCopy] | None = None) -> list[VolumeCopy]:

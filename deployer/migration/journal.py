@@ -106,7 +106,7 @@ class Journal:
             try:
                 fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
             except BlockingIOError:
-                raise Conflict("another `pyswarm migrate` is running on this machine: wait for it") from None
+                raise Conflict(t"another `pyswarm migrate` is running on this machine: wait for it") from None
             yield
 
     def _path(self, record: Record) -> Path:

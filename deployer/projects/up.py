@@ -120,6 +120,6 @@ async def _check_external_networks(scope: Scope, specs: StackSpecs) -> None:
     existing = {ref for network in await scope.client.networks() for ref in (network.id, network.spec.name)}
     if missing := sorted(external - existing):
         raise NotFound(
-            f"network {missing[0]} declared as external, but could not be found: "
-            f"create it with `pyswarm network create {missing[0]}`"
+            t"network {missing[0]} declared as external, but could not be found: "
+            t"create it with `pyswarm network create {missing[0]}`"
         )

@@ -51,8 +51,8 @@ def credited(authors: Authors, access: Access, stack: str, names: Collection[str
     )
     if sum(len(name.encode()) for author in authors for name in author.inputs) > MAX_NAME_BYTES:
         raise Invalid(
-            f"the names of the variables of stack {stack}, with those that operators have removed, would exceed "
-            f"{MAX_NAME_BYTES >> 10} KiB: as an administrator, run `pyswarm stack env unset {stack} --all`"
+            t"the names of the variables of stack {stack}, with those that operators have removed, would exceed "
+            t"{MAX_NAME_BYTES >> 10} KiB: as an administrator, run `pyswarm stack env unset {stack} --all`"
         )
     return without(authors, ())
 

@@ -112,8 +112,8 @@ class Access:
         """Raise PermissionDenied if the stack's data is withheld. The caller checks the role for the stack itself."""
         if stack in self.withheld:
             raise PermissionDenied(
-                f"{self.name} may not read the data or logs of stack {stack}, which is a closed copy: this requires a "
-                f"role for its original, until an operator of both runs `pyswarm stack open {stack}`"
+                t"{self.name} may not read the data or logs of stack {stack}, which is a closed copy: this requires a "
+                t"role for its original, until an operator of both runs `pyswarm stack open {stack}`"
             )
 
     def may_use(self, obj: Object, stack: str) -> bool:

@@ -11,6 +11,7 @@ from manager.auth.rbac import viewer_of
 from manager.core.state import View
 from pyswarm import specs
 from pyswarm.errors import PyswarmError, reworded
+from pyswarm.next_steps import select_shown
 from pyswarm.objects import (
     KINDS,
     GitSource,
@@ -113,7 +114,10 @@ class Reader:
         if reason.code in wording.TEXT:
             return reason if rendered == reason else replace(rendered, text=wording.text(rendered))
         text = self._render_text(scopes.read_wording(reason))
-        return rendered if text == reason.text else replace(rendered, text=text.text, parts=text.parts)
+        if text == reason.text:
+            return rendered
+        steps = select_shown(text, reason.next_steps)
+        return replace(rendered, text=text.text, parts=text.parts, next_steps=steps)
 
     def _render_text(self, text: Phrase) -> Phrase:
         return hide(text, self._may_see)

@@ -76,6 +76,6 @@ def _uploaded(view: View, stack: str, id: str) -> StoredBundle:
     if bundle is None or bundle.stack not in owners or not all(chunk.stored for chunk in bundle.chunks):
         owner = f"stack {stack}" if stack else "a service outside a stack"
         raise Invalid(
-            f"{owner} has no bundle {id[:12]}: ship the files with `pyswarm stack deploy` from the project's directory"
+            t"{owner} has no bundle {id[:12]}: ship the files with `pyswarm stack deploy` from the project's directory"
         )
     return bundle

@@ -141,8 +141,8 @@ class ClusterService:
             raise PermissionDenied(f"{access.name} may not use --admin: this requires the admin role")
         if access.everything and request.admin == bool(request.user):
             raise Invalid(
-                "say whose rights the context grants: either --user USER (see `pyswarm user ls`), or --admin for "
-                "full access to the cluster"
+                t"say whose rights the context grants: either --user USER (see `pyswarm user ls`), or --admin for "
+                t"full access to the cluster"
             )
         wanted = request.user or (access.name if access.user_id else "")
         if not access.everything and wanted != access.name:
@@ -176,7 +176,7 @@ class ClusterService:
             cluster = tx.view.cluster
             if cluster is None or not cluster.spec.autolock:
                 raise Conflict(
-                    "managers are not locked: enable autolock with `pyswarm swarm update --autolock=true`"
+                    t"managers are not locked: enable autolock with `pyswarm swarm update --autolock=true`"
                 )
             tx.put(self.manager.locked(cluster, True))
 

@@ -94,9 +94,9 @@ def check(view: View, node_id: str) -> None:
     if node is None or not docker_socket.shared_with(node):
         name = view.hostname(node_id)
         raise PermissionDenied(
-            f"containers on node {name} may not use the managers' socket: `pyswarm node update --label-add "
-            f"{docker_socket.NODE_LABEL}=true {name}` allows it, but also gives that node's root user "
-            "control of the cluster"
+            t"containers on node {name} may not use the managers' socket: `pyswarm node update --label-add "
+            t"{docker_socket.NODE_LABEL}=true {name}` allows it, but also gives that node's root user "
+            t"control of the cluster"
         )
     if not any(
         alive(task.status.state) and docker_socket.mounted(task.spec.container)

@@ -92,8 +92,8 @@ def _check_provider(view: View, spec: ServiceSpec, addresses: Iterable[str]) -> 
     for address in addresses:
         if f"{issuer}/".startswith(f"{address}/"):
             raise Conflict(
-                f"service {spec.name}: {address} serves the provider of `pyswarm user sso`, so with `sign_in` "
-                "nobody could sign in through it: remove `sign_in`"
+                t"service {spec.name}: {address} serves the provider of `pyswarm user sso`, so with `sign_in` "
+                t"nobody could sign in through it: remove `sign_in`"
             )
 
 

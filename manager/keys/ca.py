@@ -211,8 +211,8 @@ class Authority:
         if worker:
             return "worker"
         raise PermissionDenied(
-            "the join token is not valid: get the current one with `pyswarm swarm join-token worker` (or "
-            "`manager`) on a manager"
+            t"the join token is not valid: get the current one with `pyswarm swarm join-token worker` (or "
+            t"`manager`) on a manager"
         )
 
     # ----------------------------------------------------------------------------------------- signing
@@ -326,8 +326,8 @@ class CAService:
             node = known if known is not None else self._new_node(node_id, role, request)
             if node.spec.role != role:
                 raise Conflict(
-                    f"node {node.description.hostname or node_id} has already joined as {node.spec.role}: "
-                    "change its role with `pyswarm node promote` or `demote`"
+                    t"node {node.description.hostname or node_id} has already joined as {node.spec.role}: "
+                    t"change its role with `pyswarm node promote` or `demote`"
                 )
             answer = await self._sign(cluster, request.csr, node)
             if answer is not None:

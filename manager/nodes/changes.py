@@ -75,7 +75,7 @@ def remove_node(tx: Transaction, node: Node, *, force: bool) -> None:
         is_shared = sum(display_name(other) == name for other in tx.view.nodes()) > 1
         ref = node.id if is_shared else name
         raise Conflict(
-            f"node {name} is a manager: demote it first (`pyswarm node demote {ref}`), or remove it with --force"
+            t"node {name} is a manager: demote it first (`pyswarm node demote {ref}`), or remove it with --force"
         )
     if node.spec.role == "manager":
         check_quorum_without(tx.view, node)

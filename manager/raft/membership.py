@@ -175,9 +175,9 @@ class Membership:
                 return plan(f"{answer.member.ID:x}", name, map(_state, answer.members))
             if not known.learner or known.peer_url != peer_url or known.name not in ("", name):
                 raise Conflict(
-                    f"cannot add a manager with the same name or address as manager {known.name or known.id} at "
-                    f"{known.peer_url}, which belongs to the cluster already: "
-                    f"remove that manager first with `pyswarm node demote {known.name or known.id}`"
+                    t"cannot add a manager with the same name or address as manager {known.name or known.id} at "
+                    t"{known.peer_url}, which belongs to the cluster already: "
+                    t"remove that manager first with `pyswarm node demote {known.name or known.id}`"
                 )
             return plan(known.id, name, members)
 

@@ -67,9 +67,9 @@ def check_address_free(joiner: Joiner, members: Iterable[MemberState], nodes: It
     for member in members:
         if member.peer_url == joiner.peer_url and member.name != joiner.node_id and member.name in managers:
             raise Conflict(
-                f"the joining node's address {member.peer_url} is used by manager {member.name}, which "
-                "belongs to the cluster already: "
-                f"remove that manager first with `pyswarm node demote {member.name}`"
+                t"the joining node's address {member.peer_url} is used by manager {member.name}, which "
+                t"belongs to the cluster already: "
+                t"remove that manager first with `pyswarm node demote {member.name}`"
             )
 
 

@@ -321,8 +321,8 @@ def _refuse_unjudged_atomic(before: Baseline) -> None:
     live = before.revision
     if live is not None and in_progress(live) and views(live).guarded:
         raise Conflict(
-            f"stack {live.stack}: pre_deploy commands cannot start while revision {live.number} may still be rolled "
-            f"back: wait for it, or cancel it with `pyswarm stack cancel {live.stack}`"
+            t"stack {live.stack}: pre_deploy commands cannot start while revision {live.number} may still be rolled "
+            t"back: wait for it, or cancel it with `pyswarm stack cancel {live.stack}`"
         )
 
 

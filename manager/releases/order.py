@@ -51,13 +51,13 @@ def refuse_during_pre_deploy(view: View, stack: str) -> None:
     for revision in view.revisions(stack):
         if is_at_checkpoint(revision):
             raise Conflict(
-                f"stack {stack}: revision {revision.number} is taking its checkpoint: wait for it, "
-                f"or cancel that revision with `pyswarm stack cancel {stack}`"
+                t"stack {stack}: revision {revision.number} is taking its checkpoint: wait for it, "
+                t"or cancel that revision with `pyswarm stack cancel {stack}`"
             )
         if revision.state == "pre_deploy" and view.get(Service, revision.job) is not None:
             raise Conflict(
-                f"stack {stack}: the pre_deploy command of revision {revision.number} is still running: wait for it, "
-                f"or cancel that revision with `pyswarm stack cancel {stack}`"
+                t"stack {stack}: the pre_deploy command of revision {revision.number} is still running: wait for it, "
+                t"or cancel that revision with `pyswarm stack cancel {stack}`"
             )
         if revision.state == "pre_deploy":
             raise Conflict(f"stack {stack}: revision {revision.number} is being cancelled: try again")

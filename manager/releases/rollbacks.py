@@ -174,8 +174,8 @@ def _default_target(view: View, stack: str) -> StackRevision:
     live = current(revisions)
     if live and (failure_is_undone(revisions) or _failed_without_revision(view, live)):
         raise Invalid(
-            f"stack {stack} already runs revision {live.number}, and its last deploy failed without leaving anything "
-            f"to undo: to go further back, give a revision number from `pyswarm stack history {stack}`"
+            t"stack {stack} already runs revision {live.number}, and its last deploy failed without leaving anything "
+            t"to undo: to go further back, give a revision number from `pyswarm stack history {stack}`"
         )
     if (target := rollback_target(revisions)) is None:
         raise _nothing_worked(stack)
@@ -193,7 +193,7 @@ def _failed_without_revision(view: View, live: StackRevision) -> bool:
 
 
 def _nothing_worked(stack: str) -> Invalid:
-    return Invalid(f"stack {stack} has no earlier revision that worked: see `pyswarm stack history {stack}`")
+    return Invalid(t"stack {stack} has no earlier revision that worked: see `pyswarm stack history {stack}`")
 
 
 def _restore(

@@ -59,9 +59,9 @@ def _refuse_in_settings(view: View, secret: Secret) -> None:
     if settings.backup is not None and settings.backup.to and settings.backup.secret == name:
         raise InUse(f"secret {name} is in use by the backups of the cluster's state")
     if settings.dns is not None and settings.dns.secret == name:
-        raise InUse(f"secret {name} is in use by the DNS provider: see `pyswarm domain dns`")
+        raise InUse(t"secret {name} is in use by the DNS provider: see `pyswarm domain dns`")
     if settings.sso is not None and settings.sso.provider.secret == name:
-        raise InUse(f"secret {name} is in use by single sign-on: see `pyswarm user sso`")
+        raise InUse(t"secret {name} is in use by single sign-on: see `pyswarm user sso`")
     needed = (v for v in view.volumes() if backup_secret(view, v) == secret and writers(view, v.spec.name))
     if names := join(", ", map(mention, needed)):
         raise InUse(phrase("secret {} is in use by the backups of the following volume(s): {}", name, names))

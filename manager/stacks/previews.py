@@ -121,7 +121,7 @@ def open_copy(
         raise Invalid("a copy's lifetime must be from 1s to 3650d")
     if (earlier := tx.view.stack(name).preview) and earlier.of == stack:
         if earlier.state == "active":
-            raise Conflict(f"the name {name} is in use: choose another, or run `pyswarm stack rm {name}`")
+            raise Conflict(t"the name {name} is in use: choose another, or run `pyswarm stack rm {name}`")
         raise RemovalPending(
             f"an earlier copy named {name} is still being removed: choose another name",
             lambda view: view.stack(name).preview is None,
@@ -166,8 +166,8 @@ def open_copy(
 def _check_limit(record: StackPreviews, settings: PreviewSettings) -> None:
     if sum(not preview.is_rehearsal for preview in record.active) >= settings.limit:
         raise Conflict(
-            f"stack {record.id} has reached its limit of {settings.limit} previews: remove one with "
-            "`pyswarm preview rm`, or raise x-pyswarm.previews.limit"
+            t"stack {record.id} has reached its limit of {settings.limit} previews: remove one with "
+            t"`pyswarm preview rm`, or raise x-pyswarm.previews.limit"
         )
 
 

@@ -51,7 +51,7 @@ def purge(tx: Transaction, name: str) -> None:
         records += _list_variables(tx.view, name)
     kept = [volume for volume in stack.members(Volume) if is_kept(volume) and not is_unfinished(volume)]
     if not (records or kept):
-        raise NotFound(f"stack {name} has nothing to purge: see `pyswarm stack backups {name}`")
+        raise NotFound(t"stack {name} has nothing to purge: see `pyswarm stack backups {name}`")
     for volume in kept:
         remove(tx, "volume", volume.id, force=False, for_good=True)
     for record in records:

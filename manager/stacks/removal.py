@@ -86,7 +86,7 @@ def _remove_volume(tx: Transaction, volume: Volume, *, for_good: bool) -> None:
     _refuse_in_use(tx.view, volume)
     if is_kept(volume) and not for_good:
         raise Invalid(
-            f"{volume.spec.name} is a restore point: `pyswarm volume purge {volume.id[:8]}` deletes it for good"
+            t"{volume.spec.name} is a restore point: `pyswarm volume purge {volume.id[:8]}` deletes it for good"
         )
     if operation := query.operation_on(tx.view, volume):
         raise InUse(f"volume {volume.spec.name} is in use: {operation}. Wait for that to finish")

@@ -36,7 +36,7 @@ class StackKeyService:
                 stack = tx.view.stack(request.stack)
                 if not HAS_OWN_KEY.holds(stack.kind):
                     raise Invalid(
-                        f"all previews share one key: run `pyswarm stack key --previews {stack.owner}`"
+                        t"all previews share one key: run `pyswarm stack key --previews {stack.owner}`"
                     )
                 record = replace(record, age_key=self.factory.seal(age.new_private_key().encode()))
                 tx.put(record)

@@ -297,7 +297,7 @@ def _changed(inputs: GitInputs, request: ChangeVariablesRequest, on_record: set[
     unset = set(request.unset)
     if unknown := sorted(unset - inputs.variables.keys() - on_record):
         raise NotFound(
-            f"stack {request.stack} has no variable {', '.join(unknown)}: see `pyswarm stack env ls {request.stack}`"
+            t"stack {request.stack} has no variable {', '.join(unknown)}: see `pyswarm stack env ls {request.stack}`"
         )
     inputs = with_values(inputs, request.values, unset)
     values = inputs.variables

@@ -111,8 +111,8 @@ def translate(error: grpc.aio.AioRpcError, endpoint: str) -> PyswarmError:
         )
     if "corrupt" in details:
         return Fatal(
-            f"etcd at {endpoint} has found its data corrupt ({details}): demote this manager and "
-            "promote it again, or restore a backup from `pyswarm backup --list`"
+            t"etcd at {endpoint} has found its data corrupt ({details}): demote this manager and "
+            t"promote it again, or restore a backup from `pyswarm backup --list`"
         )
     refused = any(sign in details for sign in _REFUSED)  # their status codes differ between releases
     return (Unavailable if refused else _CLASSES.get(error.code(), Unavailable))(

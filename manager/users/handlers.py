@@ -216,7 +216,7 @@ def stage_save(tx: Transaction, request: SaveUserRequest, digest: bytes = b"") -
             _refuse_sso(known)
         if digest and known.password and known.name == tx.by:
             raise PermissionDenied(
-                "your own password changes only with the current one: use `pyswarm user password`"
+                t"your own password changes only with the current one: use `pyswarm user password`"
             )
         saved = replace(known, grants=request.grants or (() if request.guest else known.grants))
     if request.renew:
@@ -257,8 +257,8 @@ def start_session(tx: Transaction, user: User, token: str) -> None:
 def _refuse_sso(user: User) -> None:
     if user.sso is not None:
         raise Invalid(
-            f"{user.name} signs in through {user.sso.issuer}: change the password there, and the roles with "
-            "`pyswarm user sso`"
+            t"{user.name} signs in through {user.sso.issuer}: change the password there, and the roles with "
+            t"`pyswarm user sso`"
         )
 
 

@@ -11,6 +11,7 @@ from pyswarm.api.git import ChangeGitRequest, ConnectGitRequest
 from pyswarm.api.reboots import RebootNodesRequest
 from pyswarm.api.releases import CancelReleaseRequest, RollbackStackRequest
 from pyswarm.api.replacements import ReplacementRequest
+from pyswarm.next_steps import advised
 from pyswarm.objects import Service, VolumeMove
 from pyswarm.objects.volume_operations import Copy, Load, Move, Restore
 
@@ -27,31 +28,31 @@ def nothing(request: object, response: object) -> None:
 
 
 def change(request: object, response: object) -> LastingWork:
-    return LastingWork("change", "see `pyswarm status`")
+    return LastingWork("change", advised(t"see `pyswarm status`"))
 
 
 def removal(request: object, response: object) -> LastingWork:
-    return LastingWork("removal", "see `pyswarm status`, and repeat the command to remove the rest")
+    return LastingWork("removal", advised(t"see `pyswarm status`, and repeat the command to remove the rest"))
 
 
 def backup(request: object, response: object) -> LastingWork:
-    return LastingWork("backup", "see `pyswarm backup --status`")
+    return LastingWork("backup", advised(t"see `pyswarm backup --status`"))
 
 
 def ca_rotation(request: object, response: object) -> LastingWork:
-    return LastingWork("rotation", "see `pyswarm info`")
+    return LastingWork("rotation", advised(t"see `pyswarm info`"))
 
 
 def certificate_renewal(request: object, response: object) -> LastingWork:
-    return LastingWork("renewal", "see `pyswarm domain ls`")
+    return LastingWork("renewal", advised(t"see `pyswarm domain ls`"))
 
 
 def dns_change(request: object, response: object) -> LastingWork:
-    return LastingWork("change", "see `pyswarm domain dns`")
+    return LastingWork("change", advised(t"see `pyswarm domain dns`"))
 
 
 def reboot(request: RebootNodesRequest, response: object) -> LastingWork | None:
-    advice = "see `pyswarm status`, or stop it with `pyswarm node reboot --all --cancel`"
+    advice = advised(t"see `pyswarm status`, or stop it with `pyswarm node reboot --all --cancel`")
     return None if request.cancel else LastingWork("reboot", advice)
 
 
@@ -59,16 +60,18 @@ def replacement(request: ReplacementRequest, response: object) -> LastingWork | 
     if request.action != "commit":
         return None  # it ends with its client
     return LastingWork(
-        f"switch of {request.service or request.stack} to its new data", "see `pyswarm status`"
+        f"switch of {request.service or request.stack} to its new data", advised(t"see `pyswarm status`")
     )
 
 
 def deploy(request: DeployRequest, response: object) -> LastingWork | None:
-    return None if request.dry_run else LastingWork("deploy", f"see `pyswarm status {request.stack}`")
+    return (
+        None if request.dry_run else LastingWork("deploy", advised(t"see `pyswarm status {request.stack}`"))
+    )
 
 
 def copy(request: CopyStackRequest, response: object) -> LastingWork | None:
-    work = LastingWork(f"copy {request.stack}", f"remove it with `pyswarm stack rm {request.stack}`")
+    work = LastingWork(f"copy {request.stack}", advised(t"remove it with `pyswarm stack rm {request.stack}`"))
     return work if request.action in ("create", "start") else None
 
 
@@ -97,18 +100,20 @@ def update(request: UpdateRequest, response: ObjectBox | None) -> LastingWork:
     if response.node and response.node.spec.availability == "drain":
         name = response.node.hostname_or_id
         return LastingWork(
-            f"drain of {name}", f"end it with `pyswarm node update --availability active {name}`"
+            f"drain of {name}", advised(t"end it with `pyswarm node update --availability active {name}`")
         )
     return change(request, response)
 
 
 def _volume_move(name: str, move: VolumeMove) -> LastingWork:
-    follow = f"see `pyswarm why {name}`"
-    content_is_kept = f"The previous content is kept, and `pyswarm volume backups {name}` then lists it"
+    follow = advised(t"see `pyswarm why {name}`")
+    content_is_kept = advised(
+        t"The previous content is kept, and `pyswarm volume backups {name}` then lists it"
+    )
     match move.operation:
         case Move():
             return LastingWork(
-                f"move of {name}", f"{follow}. Afterwards, `pyswarm volume move` can move it back"
+                f"move of {name}", advised(t"{follow}. Afterwards, `pyswarm volume move` can move it back")
             )
         case Restore():
             return LastingWork(f"restore of {name}", f"{follow}. {content_is_kept}")
@@ -118,12 +123,12 @@ def _volume_move(name: str, move: VolumeMove) -> LastingWork:
 
 def _service_update(service: Service, *, is_rollback: bool) -> LastingWork:
     name = service.spec.name
-    advice = f"see `pyswarm service ps {name}`"
+    advice = advised(t"see `pyswarm service ps {name}`")
     replaces_tasks = service.previous_spec is not None and service.previous_spec.task != service.spec.task
     if replaces_tasks and not is_rollback:
-        advice += f", or undo it with `pyswarm service rollback {name}`"
+        advice += advised(t", or undo it with `pyswarm service rollback {name}`")
     return LastingWork(f"update of {name}", advice)
 
 
 def _see_history(stack: str) -> str:
-    return f"see `pyswarm stack history {stack}`"
+    return advised(t"see `pyswarm stack history {stack}`")

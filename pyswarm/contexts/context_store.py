@@ -77,9 +77,9 @@ def load(name: str) -> Context:
         found = json.loads(path.read_bytes())
         return Context(name, found["host"], found.get("description", ""))
     except FileNotFoundError:
-        raise NotFound(f"context {name!r}: context not found: see `pyswarm context ls`") from None
+        raise NotFound(t"context {name!r}: context not found: see `pyswarm context ls`") from None
     except ValueError, KeyError, TypeError:
-        raise Invalid(f"{path} is damaged: run `pyswarm context rm -f {name}`, and create it again") from None
+        raise Invalid(t"{path} is damaged: run `pyswarm context rm -f {name}`, and create it again") from None
 
 
 def has_certificate(name: str) -> bool:
@@ -158,7 +158,7 @@ def unpacked(data: bytes) -> Stored:
         return Stored(context, found["ca"].encode(), found["cert"].encode(), found["key"].encode())
     except ValueError, KeyError, TypeError, AttributeError:
         raise Invalid(
-            "the file is not a pyswarm context: create one with `pyswarm context export` on a manager"
+            t"the file is not a pyswarm context: create one with `pyswarm context export` on a manager"
         ) from None
 
 
@@ -188,7 +188,7 @@ def remove(name: str, *, force: bool = False) -> None:
     if name == current():
         if not force:
             raise Conflict(
-                f"context {name!r} is in use, set another one with `pyswarm context use` or use --force"
+                t"context {name!r} is in use, set another one with `pyswarm context use` or use --force"
             )
         use(DEFAULT)
     _delete_directory(name)

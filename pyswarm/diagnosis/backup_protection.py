@@ -12,6 +12,7 @@ from pyswarm.docker.human import natural
 from pyswarm.docker.labels import ANONYMOUS, BACKUP_LABEL
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.images.access import without_password
+from pyswarm.next_steps import advised
 from pyswarm.objects import Cluster, Reason, Service, Volume
 from pyswarm.objects.anonymous_volumes import clean_path
 from pyswarm.plumbing.grouping import group_by
@@ -159,7 +160,7 @@ def _of_state(cluster: Cluster, state: StateBackup | None, now: float) -> Protec
     if state is None:
         return replace(result, detail="the leader has not reported on it")
     result = replace(result, backed_up_at=state.sent_at, verified_at=cluster.state_verification.at)
-    remedy = "check the destination, then run `pyswarm backup --now`"
+    remedy = advised(t"check the destination, then run `pyswarm backup --now`")
     if state.prune_error:
         result = _not_pruned(result, reason(Code.PRUNE_FAILED, detail=state.prune_error))
     if state.error:
@@ -221,7 +222,9 @@ def _advise_opt_out(volume: Volume, users: Sequence[ServiceSpec]) -> str:
     # A deploy replaces the labels of the volumes that its files declare.
     if stack_of(volume) and not volume.owner and any(stack_of(spec) == stack_of(volume) for spec in users):
         return "To opt out, give the volume or bind mount `x-pyswarm: {backup: false}` in its Compose file"
-    return f"To opt out, run `pyswarm volume update --label-add {BACKUP_LABEL}=false {volume.spec.name}`"
+    return advised(
+        t"To opt out, run `pyswarm volume update --label-add {BACKUP_LABEL}=false {volume.spec.name}`"
+    )
 
 
 def _of_unrecorded_volumes(volumes: Sequence[Volume], services: Sequence[Service]) -> Iterator[Protection]:
@@ -330,23 +333,29 @@ def _of_volume(volume: Volume, now: float) -> Protection:
             else replace(result, remedy=_SET_UP)
         )
     result, failed = replace(result, destination=without_password(settings.to)), failures(volume)
-    retry = f"fix the cause, then run `pyswarm volume backup {name}`"
+    retry = advised(t"fix the cause, then run `pyswarm volume backup {name}`")
     if why := failed.get("backup"):
         if why.code != Code.PRUNE_FAILED:
             return replace(result, status=Status.FAILED, detail=why.text, remedy=retry)
         result = _not_pruned(result, why)
     if why := failed.get("verification"):
-        return _not_verified(result, why, f"{retry} and `pyswarm volume verify {name}`")
+        return _not_verified(result, why, advised(t"{retry} and `pyswarm volume verify {name}`"))
     if why := late(volume, now).get("backup"):
-        return replace(result, status=Status.LATE, detail=why.text, remedy=f"see `pyswarm why {name}`")
+        return replace(
+            result, status=Status.LATE, detail=why.text, remedy=advised(t"see `pyswarm why {name}`")
+        )
     if backups.at and not has_current_backup(volume):
         status = Status.PENDING if settings.every else Status.UNPROTECTED
         detail = "its data was replaced after its last backup"
-        return replace(result, status=status, detail=detail, remedy=f"run `pyswarm volume backup {name}`")
+        return replace(
+            result, status=status, detail=detail, remedy=advised(t"run `pyswarm volume backup {name}`")
+        )
     if backups.at and without_password(backups.destination) in ("", result.destination):
         return replace(result, status=Status.PROTECTED if settings.every else Status.ON_REQUEST)
     if not settings.every:
-        return replace(result, detail="it has no schedule", remedy=f"run `pyswarm volume backup {name}`")
+        return replace(
+            result, detail="it has no schedule", remedy=advised(t"run `pyswarm volume backup {name}`")
+        )
     return replace(result, status=Status.PENDING, detail="" if volume.node_id else "it has no data yet")
 
 

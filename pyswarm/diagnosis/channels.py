@@ -1,5 +1,6 @@
 """Says what is wrong with a notification channel, and what to do about it."""
 
+from pyswarm.next_steps import advised
 from pyswarm.objects import Channel
 
 
@@ -10,7 +11,7 @@ def describe_failure(channel: Channel) -> str:
 
 
 def remedy_for(channel: Channel) -> str:
-    return (
-        f"Correct the cause, then run `pyswarm notification test {channel.id}`. "
-        f"To change the URL, run `pyswarm notification rm {channel.id}` and add the channel again."
+    return advised(
+        t"Correct the cause, then run `pyswarm notification test {channel.id}`. "
+        t"To change the URL, run `pyswarm notification rm {channel.id}` and add the channel again."
     )

@@ -14,6 +14,7 @@ from pyswarm.docker import human
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.identity.workloads import recorded_stack
+from pyswarm.next_steps import advised, steps_of, with_steps
 from pyswarm.objects import (
     Argument,
     Channel,
@@ -163,8 +164,8 @@ def _duration(seconds: float) -> str:
 
 
 def _sentence(text: object) -> str:
-    text = (plain_text(text) if isinstance(text, Reason) else str(text)).rstrip(".")
-    return f"{human.capitalize_word(text)}."
+    words = plain_text(text) if isinstance(text, Reason) else advised(t"{text}")
+    return with_steps(f"{human.capitalize_word(words.rstrip('.'))}.", steps_of(words))
 
 
 # ---------------------------------------------------------------------------------------------- services
@@ -238,7 +239,7 @@ def _with_cut_off_tasks(answer: Answer, tasks: Sequence[Task], cluster: Snapshot
     cut_off = sorted(filter(cluster.paths.is_cut_off, node_ids))
     if cut_off:
         text = f"Its tasks on {cluster.paths.listed(cut_off)} are cut off from other nodes."
-        remedy = f"Run `pyswarm why {cluster.host(cut_off[0])}`."
+        remedy = advised(t"Run `pyswarm why {cluster.host(cut_off[0])}`.")
     elif blocked := cluster.paths.describe_blocked(tasks):
         text, remedy = _sentence(blocked.text), blocked.remedy
     else:
@@ -266,7 +267,7 @@ def _with_full_disks(answer: Answer, cluster: Snapshot) -> Answer:
         if answer.well and answer.lapse is None:
             answer = _with_lapse(answer, Lapse("disk", cause, remedy))
         elif finding.shortage is not None and finding.shortage.is_full:
-            answer = replace(answer, todo=(f"{_sentence(cause)} {remedy}", *answer.todo))
+            answer = replace(answer, todo=(advised(t"{_sentence(cause)} {remedy}"), *answer.todo))
         else:
             answer = replace(answer, said=(*answer.said, _sentence(cause)), todo=(*answer.todo, remedy))
     return answer
@@ -345,7 +346,7 @@ def _judge_tasks(found: Service, tasks: Sequence[Task], progress: Progress, clus
         again = (
             "deploy the stack again"
             if recorded_stack(found.spec)
-            else f"run `pyswarm service update --force {name}`"
+            else advised(t"run `pyswarm service update --force {name}`")
         )
         return Answer(
             about=name,
@@ -355,7 +356,7 @@ def _judge_tasks(found: Service, tasks: Sequence[Task], progress: Progress, clus
                 *attempts,
                 *notes,
             ),
-            todo=(f"To complete the update, {again}.",),
+            todo=(advised(t"To complete the update, {again}."),),
             of_data=of_data,
             health=replace(state, reasons=(reason(Code.UPDATE_STILL_PAUSED),)),
             explained=(*explained, *notices),
@@ -366,7 +367,7 @@ def _judge_tasks(found: Service, tasks: Sequence[Task], progress: Progress, clus
         about=name,
         well=False,
         said=(*shortfall, *failovers, *attempts, *update, *notes),
-        todo=remedies or (f"Follow its progress with `pyswarm service ps {name}`.",),
+        todo=remedies or (advised(t"Follow its progress with `pyswarm service ps {name}`."),),
         log_of=last.id if last is not None and last.status.container_id else "",
         of_data=of_data,
         health=state,
@@ -382,7 +383,7 @@ def _offer_rollback(service: Service, cluster: Snapshot, since: float) -> Iterab
         and can_roll_back(service)
         and since - (status.completed_at or cluster.now) < STABLE
     ):
-        yield f"To return to the previous version, run `{rollback_command(service)}`."
+        yield advised(t"To return to the previous version, run `{rollback_command(service)}`.")
 
 
 def _recent_memory_kills(tasks: Sequence[Task], cluster: Snapshot) -> Iterable[str]:
@@ -483,7 +484,7 @@ def _suggest_remedies(
         return  # the previous version already runs
     # A rollback brings back neither a volume's node nor an image.
     if can_roll_back(service) and not image_lost and not state.find(Code.WAITING_FOR_VOLUME_NODE):
-        yield f"To return to the previous version, run `{rollback_command(service)}`."
+        yield advised(t"To return to the previous version, run `{rollback_command(service)}`.")
 
 
 def _other_restores(volumes: Iterable[Volume], cluster: Snapshot, remedy: str) -> list[str]:
@@ -537,7 +538,7 @@ def _notice(notice: Reason) -> str:
 def _healthy(found: Service, progress: Progress, cluster: Snapshot) -> str:
     if found.schedule_paused:
         active = " A run is still active." if progress.running else ""
-        return f"Paused until `{resume_command(found)}`.{active}"
+        return advised(t"Paused until `{resume_command(found)}`.{active}")
     if found.spec.cron is not None and found.spec.stopped:
         return "Stopped: no run is scheduled until it is started again."
     if progress.desired == 0:
@@ -647,7 +648,7 @@ def task(found: Task, cluster: Snapshot) -> Answer:
     if why is not None and why.code == Code.NODE_DOWN:
         text = f"Its node {host} has been down for {_duration(cluster.now - state.since)}."
         return Answer(
-            about=name, well=False, said=(text,), todo=(f"Run `pyswarm why {host}`.",), health=state
+            about=name, well=False, said=(text,), todo=(advised(t"Run `pyswarm why {host}`."),), health=state
         )
     if port_wait := startup.port_wait(found, cluster.now):
         why, state = port_wait, Health("converging", (port_wait,), status.started_at)
@@ -687,9 +688,9 @@ def node(found: Node, cluster: Snapshot) -> Answer:
             f"If the original cluster is lost, run `pyswarm rejoin MANAGER` on {name}; a former manager must leave "
             "and join again instead"
             if restored
-            else f"Run `pyswarm start` and `pyswarm doctor` on {name}"
+            else advised(t"Run `pyswarm start` and `pyswarm doctor` on {name}")
         )
-        todo.append(f"{remedy}. If it is gone permanently, run `pyswarm node rm --force {ref}`.")
+        todo.append(advised(t"{remedy}. If it is gone permanently, run `pyswarm node rm --force {ref}`."))
         known = cluster.known
         volume_warnings = removal_warnings(
             found,
@@ -714,7 +715,7 @@ def node(found: Node, cluster: Snapshot) -> Answer:
     if found.spec.availability != "active":
         sentences.append(f"It takes no new tasks: its availability is {found.spec.availability}.")
         sentences += describe_drain(found.drain)
-        todo.append(f"To use it again, run `pyswarm node update --availability active {ref}`.")
+        todo.append(advised(t"To use it again, run `pyswarm node update --availability active {ref}`."))
     outages = cluster.paths.outages_of(found.id)
     unreachable = [each for each in dns_status.unreachable_addresses(cluster.dns) if each.node_id == found.id]
     well = state.healthy and not outages and not unreachable
@@ -762,7 +763,7 @@ def stack(name: str, cluster: Snapshot) -> list[Answer]:
         todo = (advice_for(newest),)
     elif newest and newest.automatic:
         said += (f"The last deploy failed, and the stack returned to revision {newest.restores}.",)
-        todo = (f"`pyswarm stack history {name}` shows why.",)
+        todo = (advised(t"`pyswarm stack history {name}` shows why."),)
     return _noteworthy(answers, Answer(about=name, well=True, said=said, todo=todo))
 
 
@@ -789,7 +790,7 @@ def repository(found: GitSource) -> Answer:
             ("is held back", "go ahead") if found.refused_risks else ("cannot be deployed", "try again")
         )
         text = f"Commit {found.commit[:7]} of {url} {state}: {failure.replace(':; ', ': ')}"
-        todo = f"Push a fix, or {retry} with `{describe_retry(found)}`."
+        todo = advised(t"Push a fix, or {retry} with `{describe_retry(found)}`.")
     return Answer(about=name, well=False, said=(_sentence(text),), todo=(todo,))
 
 
@@ -918,10 +919,14 @@ def volume(found: Volume, cluster: Snapshot) -> Answer:
     ]
     sentences += _describe_successors(found, cluster)
     retry = {
-        "backup": f"To try again, run `pyswarm volume backup {name}`.",
-        "verification": f"Fix the cause, then run `pyswarm volume backup {name}` and `pyswarm volume verify {name}`.",
-        "log": "The log resumes by itself. `pyswarm stack backups` shows the times that it reaches.",
-        "copy": "The copy is retried automatically. Check the nodes with `pyswarm doctor --all`.",
+        "backup": advised(t"To try again, run `pyswarm volume backup {name}`."),
+        "verification": advised(
+            t"Fix the cause, then run `pyswarm volume backup {name}` and `pyswarm volume verify {name}`."
+        ),
+        "log": advised(
+            t"The log resumes by itself. `pyswarm stack backups {stack_of(found)}` shows the times that it reaches."
+        ),
+        "copy": advised(t"The copy is retried automatically. Check the nodes with `pyswarm doctor --all`."),
     }
     retried = [
         kind
@@ -957,7 +962,7 @@ def listed_volume(found: Volume, cluster: Snapshot) -> Answer:
 def _restore_points(volume: Volume, cluster: Snapshot) -> Iterable[str]:
     name = volume.spec.name
     if any(is_kept(kept) and kept.spec.labels[KEPT_OF] == name for kept in cluster.volumes):
-        yield f"Its nodes have restore points of it: `pyswarm volume backups {name}` lists them."
+        yield advised(t"Its nodes have restore points of it: `pyswarm volume backups {name}` lists them.")
 
 
 def _describe_successors(volume: Volume, cluster: Snapshot) -> Iterable[str]:
@@ -968,8 +973,10 @@ def _describe_successors(volume: Volume, cluster: Snapshot) -> Iterable[str]:
             places = ((u.service, u.slot, u.path) for u in other.uses if not (u.left or u.settled))
             if (use.settled or is_renewed) and (use.service, use.slot, use.path) in places:
                 yield (
-                    f"{use.service} has had another volume at {use.path} since: `pyswarm volume copy "
-                    f"{volume.spec.name} {other.spec.name}` brings this one's data back."
+                    advised(
+                        t"{use.service} has had another volume at {use.path} since: `pyswarm volume copy "
+                        t"{volume.spec.name} {other.spec.name}` brings this one's data back."
+                    )
                 )
 
 
@@ -1007,9 +1014,9 @@ def _failover(found: Volume, cluster: Snapshot) -> Iterable[str]:
             yield f"The volume {name} is no longer replicated. Its former copy was last updated {age}."
     elif outdated_replicas(found) and lost(home):
         host = cluster.host(max(outdated_replicas(found), key=lambda copy: copy.at).node_id)
-        yield (
-            f"The volume {name} does not fail over, because its copy on {host} is from before its data was replaced. "
-            f"`pyswarm volume update --node {host} {name}` starts from that older data."
+        yield advised(
+            t"The volume {name} does not fail over, because its copy on {host} is from before its data was replaced. "
+            t"`pyswarm volume update --node {host} {name}` starts from that older data."
         )
     elif found.started_from:
         if _describe_offers(left_data.notices(found, cluster.known.nodes)):  # that notice states the failover
@@ -1067,9 +1074,9 @@ def _stale_replica_choice(volume: Volume, cluster: Snapshot) -> str | None:
     if volume.spec.failover is None or not is_home_lost or copy is None or not copy.is_stale:
         return None
     name, host = volume.spec.name, cluster.host(copy.node_id)
-    return (
-        f"The failover of {name} is held back, because its copy on {host} was already far overdue. Bring its node "
-        f"back, or run `pyswarm volume update --node {host} {name}` to go back to {left_data.format_moment(copy.at)}."
+    return advised(
+        t"The failover of {name} is held back, because its copy on {host} was already far overdue. Bring its node "
+        t"back, or run `pyswarm volume update --node {host} {name}` to go back to {left_data.format_moment(copy.at)}."
     )
 
 
@@ -1085,8 +1092,8 @@ def lost_writes(volume: Volume, cluster: Snapshot) -> str:
         text += f" {', '.join(map(display_name, partners))} failed over with it."
     previous = cluster.known.node(volume.failed_over_from)
     if previous and not left_data.holds_offered_data(previous.id, volume):
-        text += (
-            f" That data stays on {previous.hostname_or_id}: see `pyswarm volume backups {volume.spec.name}`."
+        text += advised(
+            t" That data stays on {previous.hostname_or_id}: see `pyswarm volume backups {volume.spec.name}`."
         )
         # `volumes_move_after` and `volume update` do not wait for the node to fence itself.
         is_fenced = volume.spec.failover and previous.status.since + volume.spec.failover <= cluster.now
@@ -1102,25 +1109,29 @@ def _failover_caveats(group: Sequence[Volume], cluster: Snapshot) -> Iterable[st
     for revision in cluster.revisions:
         if revision.stack == stack and volume.started_from < revision.applied_at < failed_over_at:
             yield (
-                f"The copy is older than revision {revision.number}: repeat any `pre_deploy` migration with "
-                "`pyswarm stack run`, and any change of the database's password."
+                advised(
+                    t"The copy is older than revision {revision.number}: repeat any `pre_deploy` migration with "
+                    t"`pyswarm stack run`, and any change of the database's password."
+                )
             )
     if saved := next((member for member in group if member.backups.ahead_of_failover), None):
         backup = saved.backups.ahead_of_failover[:8]
-        yield f"A backup is newer than the copy: `pyswarm volume restore --snapshot {backup} {saved.spec.name}`."
+        yield advised(
+            t"A backup is newer than the copy: `pyswarm volume restore --snapshot {backup} {saved.spec.name}`."
+        )
 
 
 def _restore_advice(found: Volume, cluster: Snapshot) -> str:
     if not (found.node_id and found.backups.at and lost(cluster.known.node(found.node_id))):
         return ""
     if find_logged_stack(found):
-        return f"{_restore_command(found)} restores its backup and its log on another node."
-    return f"{_restore_command(found)} restores its backup{_describe_backup_age(found, cluster)}."
+        return advised(t"{_restore_command(found)} restores its backup and its log on another node.")
+    return advised(t"{_restore_command(found)} restores its backup{_describe_backup_age(found, cluster)}.")
 
 
 def _restore_command(volume: Volume) -> str:
     if stack := find_logged_stack(volume):
-        return f"`pyswarm stack restore {stack}`"
+        return advised(t"`pyswarm stack restore {stack}`")
     return f"`pyswarm volume restore --node NODE {volume.spec.name}`"
 
 

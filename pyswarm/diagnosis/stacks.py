@@ -15,6 +15,7 @@ from pyswarm.diagnosis.health import Level
 from pyswarm.docker import human
 from pyswarm.identity.stack_names import member_key, stack_of
 from pyswarm.identity.workloads import ONE_OFF, is_project_service, workload_of
+from pyswarm.next_steps import advised
 from pyswarm.objects import Maintenance, Preview, Reason, Service, StackRevision, Task, Volume
 from pyswarm.objects.releases import RevisionState
 from pyswarm.plumbing.printable import one_line
@@ -362,9 +363,9 @@ def describe_closed(stack: str, cluster: Snapshot) -> str:
 
 def _describe_maintenance(stack: str, maintenance: Maintenance) -> str:
     message = f' ("{one_line(maintenance.message)}")' if maintenance.message else ""
-    return (
-        f"Visitors have been getting the maintenance page{message} since {utc(maintenance.since)}. "
-        f"End it with `pyswarm stack maintenance off {stack}`."
+    return advised(
+        t"Visitors have been getting the maintenance page{message} since {utc(maintenance.since)}. "
+        t"End it with `pyswarm stack maintenance off {stack}`."
     )
 
 
@@ -534,7 +535,9 @@ def _service_problem(answer: Answer, level: Level, tasks: Sequence[Task]) -> Pro
         cause = answer.said[0]
     elif state.notice.code == Code.UPDATE_ROLLED_BACK:
         cause = f"its update was rolled back: {cause_text(state.notice)}"
-        remedy = f"Fix the cause and deploy again. `pyswarm why {answer.about}` lists the failed tasks."
+        remedy = advised(
+            t"Fix the cause and deploy again. `pyswarm why {answer.about}` lists the failed tasks."
+        )
     else:
         cause, remedy = str(state.notice), remedy or advice(state.notice, name=answer.about)
     return Problem(
@@ -582,7 +585,7 @@ def _overdue_start(service: Service, tasks: Sequence[Task], now: float) -> Probl
                 about=name,
                 level="warning",
                 cause=f"a task is still {task.status.state.name.lower()} after the progress deadline",
-                remedy=f"Follow its progress with `pyswarm service ps {name}`.",
+                remedy=advised(t"Follow its progress with `pyswarm service ps {name}`."),
                 log_of=task.id if task.status.container_id else "",
             )
     return None
@@ -649,7 +652,7 @@ def _release_problem(revision: StackRevision) -> Problem | None:
     """Return a problem if the stack does not run what was last deployed, although its services are healthy."""
     if revision.automatic:
         cause = f"the last deploy did not finish, and the stack returned to revision {revision.restores}"
-        remedy = f"`pyswarm stack history {revision.stack}` shows why."
+        remedy = advised(t"`pyswarm stack history {revision.stack}` shows why.")
     elif revision.state == "failed" and not revision.applied_at:
         cause, remedy = f"revision {revision.number} failed: {failure_text(revision)}", advice_for(revision)
     else:

@@ -72,6 +72,8 @@ class Reason(Message):
     versions that do not know the code can still display it."""
     parts: tuple[Part, ...] = ()
     """The parts of `text`, if it was given as a phrase. A code with a template has them in its arguments."""
+    next_steps: tuple[str, ...] = ()
+    """The command lines that `text` advises, if the code has no template. See `pyswarm.next_steps`."""
 
     def __str__(self) -> str:
         return self.text or self.code

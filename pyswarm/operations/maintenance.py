@@ -23,8 +23,8 @@ async def switch_maintenance(client: Client, request: MaintenanceRequest) -> Mai
     stored = f"maintenance of {stack} is {request.action}"
     if state.pending:
         raise Conflict(
-            f"{stored}, but the proxy on {', '.join(state.pending)} has not confirmed that: see `pyswarm domain ls`"
+            t"{stored}, but the proxy on {', '.join(state.pending)} has not confirmed that: see `pyswarm domain ls`"
         )
     if state.is_on and not state.confirmed:
-        raise Conflict(f"{stored}, but no node runs a proxy: see `pyswarm domain ls`")
+        raise Conflict(t"{stored}, but no node runs a proxy: see `pyswarm domain ls`")
     return state

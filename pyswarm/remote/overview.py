@@ -12,6 +12,7 @@ from pyswarm.diagnosis.stacks import Problem, ServiceSummary, StackSummary, prob
 from pyswarm.docker import human
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.identity.workloads import ONE_OFF, RUN, workload_of
+from pyswarm.next_steps import advised, steps_of, with_steps
 from pyswarm.objects import Node, Task
 from pyswarm.rules.domains.addresses import Entrance
 from pyswarm.rules.networks.encryption import plain_text_reminder
@@ -83,7 +84,7 @@ def _services_outside_stacks(cluster: Snapshot, entrance: Entrance) -> Iterator[
 def _inactive_node(node: Node) -> Problem:
     """Return a reminder. It leaves the cluster healthy, because managers are often drained permanently."""
     name, cause = node.hostname_or_id, "Drained." if node.spec.availability == "drain" else "Paused."
-    remedy = f"To use it again, run `pyswarm node update --availability active {name}`."
+    remedy = advised(t"To use it again, run `pyswarm node update --availability active {name}`.")
     return Problem(kind="node", about=name, level="healthy", cause=cause, remedy=remedy)
 
 
@@ -110,5 +111,6 @@ def _backup_problem(backup: Protection) -> Problem:
         about="the cluster's state" if backup.kind == "state" else f"{backup.kind} {backup.name}",
         level="warning",
         cause=backup.detail or backup.status,
-        remedy=backup.remedy and f"{backup.remedy[0].upper()}{backup.remedy[1:]}.",
+        remedy=backup.remedy
+        and with_steps(f"{backup.remedy[0].upper()}{backup.remedy[1:]}.", steps_of(backup.remedy)),
     )

@@ -8,7 +8,7 @@ from typing import Any, Protocol
 
 from pyswarm.api import LogsRequest
 from pyswarm.errors import Disconnected, PyswarmError
-from pyswarm.objects import Node, Reason, Service, Task, TaskState, alive
+from pyswarm.objects import Node, Reason, Service, StackRevision, Task, TaskState, alive
 from pyswarm.plumbing.clock import Clock
 from pyswarm.plumbing.concurrency import run_concurrently, until_first
 from pyswarm.plumbing.printable import plain_lines
@@ -38,12 +38,20 @@ _KINDS = ("node", "service", "task")
 class NotConverged(PyswarmError):
     """The wait ended before every service converged. The message names the services and the reasons."""
 
+    error_code = "not-converged"
+    revision: StackRevision | None = None
+    """The revision that was awaited, as it was last seen."""
     brief = ""
     """The message for a user who has seen the `causes` of the progress; "" if they do not explain the failure."""
 
     def abridged(self, brief: str) -> NotConverged:
         """Set `brief`, and return the error."""
         self.brief = brief
+        return self
+
+    def of(self, revision: StackRevision) -> NotConverged:
+        """Set `revision`, and return the error."""
+        self.revision = revision
         return self
 
 

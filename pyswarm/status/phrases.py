@@ -6,15 +6,15 @@ The leader renders a phrase for each reader (`manager.auth.readers`). References
 from it, so no user's text can become one."""
 
 from collections.abc import Callable, Iterable
-from string import Formatter
 
+from pyswarm.next_steps import Advice, interleave, select_shown, split_template, steps_of
 from pyswarm.objects import Part, Reference
 
 HIDDEN = "(hidden)"
 """Stands for a part that its reader may not see."""
 
 
-class Phrase(str):
+class Phrase(Advice):
     """A text with its `parts`. As a string it is the whole text, which an administrator reads.
 
     Combine phrases with `phrase`, `join` and `shorten`. The methods of `str` drop the references."""
@@ -33,10 +33,10 @@ class Phrase(str):
         return "".join(part.text for part in self.parts)
 
 
-def from_parts(parts: Iterable[Part]) -> Phrase:
+def from_parts(parts: Iterable[Part], steps: Iterable[str] = ()) -> Phrase:
     kept = tuple(part for part in parts if part.text)
     result = Phrase("".join(part.text for part in kept))
-    result.parts = kept
+    result.parts, result.next_steps = kept, select_shown(result, steps)
     return result
 
 
@@ -48,18 +48,18 @@ def parts_of(value: object) -> tuple[Part, ...]:
 
 def phrase(template: str, /, *values: object) -> Phrase:
     """Put the values in place of each `{}`. The template must be a literal, as for `str.format`."""
-    remaining = iter(values)
-    parts: list[Part] = []
-    for literal, field, _, _ in Formatter().parse(template):
-        parts.append(Part(text=literal))
-        if field is not None:
-            parts += parts_of(next(remaining))
-    return from_parts(parts)
+    literals, _ = split_template(template)
+    parts = [Part(text=literals[0])]
+    for value, literal in zip(values, literals[1:], strict=True):
+        parts += (*parts_of(value), Part(text=literal))
+    _, steps = interleave(literals, [str(value) for value in values])
+    return from_parts(parts, (*steps, *steps_of(*values)))
 
 
 def join(separator: str, values: Iterable[object]) -> Phrase:
+    values = tuple(values)
     parts = [part for value in values for part in (Part(text=separator), *parts_of(value))]
-    return from_parts(parts[1:])
+    return from_parts(parts[1:], steps_of(*values))
 
 
 def shorten(text: str, limit: int) -> Phrase:
@@ -74,10 +74,8 @@ def shorten(text: str, limit: int) -> Phrase:
 def refer(text: str, references: Iterable[Reference]) -> Phrase:
     """Return the text for those readers who may see all the `references`."""
     added = tuple(references)
-    return from_parts(
-        Part(text=part.text, references=tuple(dict.fromkeys(part.references + added)))
-        for part in parts_of(text)
-    )
+    parts = (Part(text=p.text, references=tuple(dict.fromkeys(p.references + added))) for p in parts_of(text))
+    return from_parts(parts, steps_of(text))
 
 
 def split(text: str) -> tuple[str, tuple[Part, ...]]:
@@ -100,4 +98,4 @@ def hide(text: str, may_see: Callable[[Reference], bool]) -> Phrase:
             parts.append(part)
         elif parts[-1:] != [hidden]:
             parts.append(hidden)
-    return from_parts(parts)
+    return from_parts(parts, steps_of(text))

@@ -10,6 +10,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from string import Formatter
 
+from pyswarm.next_steps import steps_of
 from pyswarm.objects import (
     Argument,
     NodeStatus,
@@ -46,7 +47,7 @@ def worded_reason(code: str, message: str, arguments: Mapping[str, object]) -> R
     """Create a reason whose code has no template."""
     text, parts = split(message)
     named = tuple(new_argument(name, value) for name, value in sorted(arguments.items()))
-    return Reason(code=code, arguments=named, text=text, parts=parts)
+    return Reason(code=code, arguments=named, text=text, parts=parts, next_steps=steps_of(message))
 
 
 def quote(cause: Reason) -> Phrase:

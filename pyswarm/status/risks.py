@@ -10,9 +10,10 @@ from enum import Enum, StrEnum, auto
 
 from pyswarm.api import ALL_RISKS
 from pyswarm.errors import Unconfirmed
+from pyswarm.next_steps import steps_of
 from pyswarm.objects import Reason
 from pyswarm.status.codes import Code
-from pyswarm.status.phrases import Phrase, join, phrase, refer
+from pyswarm.status.phrases import Phrase, from_parts, join, phrase, refer
 from pyswarm.status.reasons import quote, worded_reason
 from pyswarm.status.wording import text_before_change
 
@@ -229,20 +230,20 @@ def require_accepted(risks: Iterable[Reason], accepted: Collection[str]) -> None
     """Raise Unconfirmed unless every refusing risk is accepted."""
     if refused := [risk for risk in risks if is_refusing(risk) and not _is_accepted(risk, accepted)]:
         cause = "these risks" if len(refused) > 1 else "this risk"
-        lines = (
-            phrase("{}: {}{}", risk_name(risk.code), describe_risk(risk), _describe_safe_way(risk))
+        described = [
+            (risk_name(risk.code), phrase("{}{}", describe_risk(risk), _describe_safe_way(risk)))
             for risk in refused
-        )
-        raise Unconfirmed(
-            join("\n", (f"nothing was changed, because of {cause}:", *lines)), name_refusing(refused)
-        )
+        ]
+        lines = (phrase("{}: {}", name, text) for name, text in described)
+        message = join("\n", (f"nothing was changed, because of {cause}:", *lines))
+        raise Unconfirmed(message, name_refusing(refused), described)
 
 
 def describe_risk(risk: Reason) -> Phrase:
     """Return the text for a refusal or a question, whose advice works before the change."""
     quoted, text = quote(risk), text_before_change(risk)
     if text == risk.text:
-        return quoted
+        return from_parts(quoted.parts, steps_of(text))
     return refer(text, (reference for part in quoted.parts for reference in part.references))
 
 

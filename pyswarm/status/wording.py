@@ -13,6 +13,7 @@ import re
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 
+from pyswarm.next_steps import advised, fill, steps_of, with_steps
 from pyswarm.objects import Reason
 from pyswarm.status.codes import CHECK_TIMED_OUT, Code, DiskProblem, PullProblem
 
@@ -41,7 +42,7 @@ Template = str | Callable[[Fields], str]
 
 def _with(text: str, name: str, suffix: str) -> Template:
     """Return a template that appends `suffix` to `text` if the field `name` is set."""
-    return lambda fields: (text + suffix if fields[name] else text).format_map(fields)
+    return lambda fields: fill(text + suffix if fields[name] else text, fields)
 
 
 def _ended_early(fields: Fields) -> str:
@@ -50,9 +51,11 @@ def _ended_early(fields: Fields) -> str:
 
 
 def _ended_early_advice(fields: Fields) -> str:
-    logs = f"`pyswarm service logs {fields['name']}`"
+    logs = advised(t"`pyswarm service logs {fields['name']}`")
     return (
-        f"A service's program has to keep running. See why it ended: {logs}." if fields["exit_code"] else ""
+        advised(t"A service's program has to keep running. See why it ended: {logs}.")
+        if fields["exit_code"]
+        else ""
     )
 
 
@@ -64,7 +67,7 @@ def _requests_fail(fields: Fields) -> str:
         text += " ({cause})"
     if fields["dependency"]:
         text += ", and its dependency {dependency} is not running"
-    return text.format_map(fields)
+    return fill(text, fields)
 
 
 _CUT_OFF = ". {node} is unreachable, and may still be writing"
@@ -81,10 +84,11 @@ def _other_data(problem: str) -> Template:
     )
     keep = "To keep the present data, run `pyswarm volume update --node {home} {volume}`"
     group = ". Either choice also applies to {partners}, which failed over with it"
-    return lambda fields: (
+    return lambda fields: fill(
         f"{problem}, which {in_kept if fields['kept'] else on_node}. {keep}{fields['cut_off'] and _CUT_OFF}"
-        f"{fields['partners'] and group}"
-    ).format_map(fields)
+        f"{fields['partners'] and group}",
+        fields,
+    )
 
 
 _LEFT_ON_NODE = "service {service} no longer has its data at {path}: it stays in {source} on {node}"
@@ -124,7 +128,7 @@ def _before_leaving_volume(fields: Fields) -> str:
             ".\nOr accept the risk, and let {heir} start without this data. "
             "After that, `pyswarm volume copy {volume} {target}` replaces any data in {target} with it"
         )
-    return text.format_map(fields)
+    return fill(text, fields)
 
 
 _BEFORE_CHANGE: Mapping[str, Template] = {
@@ -138,7 +142,7 @@ _BEFORE_CHANGE: Mapping[str, Template] = {
 def text_before_change(risk: Reason) -> str:
     """Return a risk's text for a user who has yet to accept it."""
     template = _BEFORE_CHANGE.get(risk.code)
-    return risk.text if template is None else _render(template, Fields(risk))
+    return advised_text(risk) if template is None else _render(template, Fields(risk))
 
 
 def _data_left_in_volume(fields: Fields) -> str:
@@ -166,7 +170,7 @@ def _data_left_in_volume(fields: Fields) -> str:
         )
     if not fields["writers"]:
         text += ". If {volume} is not needed, run `pyswarm volume rm {volume}`"
-    return text.format_map(fields)
+    return fill(text, fields)
 
 
 def _database_unreadable(fields: Fields) -> str:
@@ -175,14 +179,14 @@ def _database_unreadable(fields: Fields) -> str:
     else:
         text = "{server} cannot open the files of {files} in {path}"
         text += ", and keeps its own in {directory}" if fields["directory"] else ""
-    return text.format_map(fields)
+    return fill(text, fields)
 
 
 def _database_advice(fields: Fields) -> str:
     text = "{remedy}."
     if fields["mismatch"] != "other directory":
         text = "An image of {files} brings the database back. " + text
-    return text.format_map(fields)
+    return fill(text, fields)
 
 
 def _no_suitable_node(fields: Fields) -> str:
@@ -223,7 +227,9 @@ def _disk_advice(fields: Fields) -> str:
         repair = (
             f"Unmount {fields['disk']} on {node}. To move the data there, stop the service while you copy it."
         )
-    return f"{repair} To start without that data, run `pyswarm service start-empty {fields['name']}`."
+    return advised(
+        t"{repair} To start without that data, run `pyswarm service start-empty {fields['name']}`."
+    )
 
 
 def _preflight(fields: Fields) -> str:
@@ -672,7 +678,7 @@ def _start_elsewhere(fields: Fields) -> str:
         if fields["logged_stack"]:
             restore = "`pyswarm stack restore {logged_stack}` restores its backup and its log"
         text = f"{restore}. Otherwise, {text}"
-    return text.format_map(fields)
+    return fill(text, fields)
 
 
 def _volume_node_advice(fields: Fields) -> str:
@@ -680,21 +686,23 @@ def _volume_node_advice(fields: Fields) -> str:
     cause = fields.causes[0].code if fields.causes else ""
     alternative = _start_elsewhere(fields)
     if found_on := fields["found_on"]:
-        return (
-            f"{found_on} has joined again as a new node and has data of this volume. "
-            f"`pyswarm volume update --node {found_on} {volume}` starts the service with that data."
+        return advised(
+            t"{found_on} has joined again as a new node and has data of this volume. "
+            t"`pyswarm volume update --node {found_on} {volume}` starts the service with that data."
         )
     if cause == Code.NODE_EXPECTED_BACK:
         return f"The service starts by itself when {node} is back."
     if cause == Code.NODE_GONE:
         return alternative
     if cause in _NODE_LOST:
-        return f"Bring {node} back. If it is gone permanently, {alternative}"
+        return advised(t"Bring {node} back. If it is gone permanently, {alternative}")
     move = f"`pyswarm volume move {volume} NODE`"
     if cause in _NODE_INACTIVE:
-        return f"Run `pyswarm node update --availability active {node}`, or move the data with {move}."
+        return advised(
+            t"Run `pyswarm node update --availability active {node}`, or move the data with {move}."
+        )
     if cause == Code.NODE_UNHEALTHY:
-        return f"Fix the problem that `pyswarm why {node}` shows. The service then starts by itself."
+        return advised(t"Fix the problem that `pyswarm why {node}` shows. The service then starts by itself.")
     remedy = f"Move the data to another node with {move}."
     if cause != Code.CONSTRAINT_UNMET:
         return remedy
@@ -796,7 +804,9 @@ def _exit_advice(fields: Fields) -> str:
         "127": _NOT_IN_IMAGE,
         "137": f"The container was killed, possibly for lack of memory. {_MORE_MEMORY}",
     }
-    return by_exit_code.get(fields["exit_code"], f"Check its logs with `pyswarm logs {fields['name']}`.")
+    return by_exit_code.get(
+        fields["exit_code"], advised(t"Check its logs with `pyswarm logs {fields['name']}`.")
+    )
 
 
 def _start_advice(fields: Fields) -> str:
@@ -806,7 +816,7 @@ def _start_advice(fields: Fields) -> str:
         limit = f"A first start may take up to {fields['limit']}."
     else:
         limit = "It may take its `start_period` and then `retries` failed checks."
-    return f"{limit} If it should be ready by now, see `pyswarm logs {fields['name']}`."
+    return advised(t"{limit} If it should be ready by now, see `pyswarm logs {fields['name']}`.")
 
 
 _MORE_CHECK_TIME = (
@@ -839,16 +849,17 @@ def _expiry_advice(fields: Fields) -> str:
 
 
 def point_to_dependency(name: str) -> str:
-    return f"Check {name} first: `pyswarm why {name}`."
+    return advised(t"Check {name} first: `pyswarm why {name}`.")
 
 
 def _requests_advice(fields: Fields) -> str:
     if fields["dependency"]:
         return point_to_dependency(fields["dependency"])
-    return (
+    return fill(
         "Look for the error in `pyswarm logs {name}`, and check the services that it needs. If it hangs, run "
-        "`pyswarm service update --force {name}`."
-    ).format_map(fields)
+        "`pyswarm service update --force {name}`.",
+        fields,
+    )
 
 
 def _memory_kills_advice(fields: Fields) -> str:
@@ -1017,7 +1028,7 @@ template is the service's name. If several reasons apply, the advice that comes 
 
 
 def _render(template: Template, fields: Fields) -> str:
-    return template.format_map(fields) if isinstance(template, str) else template(fields)
+    return fill(template, fields) if isinstance(template, str) else template(fields)
 
 
 def text(reason: Reason) -> str:
@@ -1025,6 +1036,11 @@ def text(reason: Reason) -> str:
     version wrote it, return the text that is stored in the reason."""
     template = TEXT.get(reason.code)
     return (reason.text or reason.code) if template is None else _render(template, Fields(reason))
+
+
+def advised_text(reason: Reason) -> str:
+    """Return the stored text of a reason, with its next steps."""
+    return with_steps(reason.text, steps_of(reason, text(reason)))
 
 
 def plain_text(reason: Reason) -> str:
@@ -1035,7 +1051,7 @@ def plain_text(reason: Reason) -> str:
         words = _render(template, Fields(reworded))
     else:
         words = str(reason) if causes == reason.causes else text(reworded)
-    return _DIGEST.sub("", words)
+    return with_steps(_DIGEST.sub("", words), steps_of(words, advised_text(reason)))
 
 
 def advice(*reasons: Reason | None, name: str = "", down_dependency: str = "") -> str:
@@ -1055,7 +1071,9 @@ def advice(*reasons: Reason | None, name: str = "", down_dependency: str = "") -
     remedy = "" if best is None else _render(ADVICE[best], Fields(by_code[best], name=name))
     # The scheduler does not check the constraints of unavailable nodes, so one of them may match.
     if best == Code.CONSTRAINT_UNMET and by_code.keys() & _NODE_LOST:
-        return f"If a matching node is down, start it, and repeat a failed deploy. Otherwise: {remedy}"
+        return advised(
+            t"If a matching node is down, start it, and repeat a failed deploy. Otherwise: {remedy}"
+        )
     if best == Code.CONSTRAINT_UNMET and by_code.keys() & _NODE_INACTIVE:
-        return f"If a matching node is drained or paused, activate it. Otherwise: {remedy}"
+        return advised(t"If a matching node is drained or paused, activate it. Otherwise: {remedy}")
     return remedy

@@ -12,7 +12,7 @@ from pyswarm.api import (
     SetUpBackupsResponse,
     Write,
 )
-from pyswarm.errors import Unconfirmed
+from pyswarm.errors import Unconfirmed, reworded
 from pyswarm.objects import Reason, User
 lazy from pyswarm.status.phrases import split
 lazy from pyswarm.status.risks import is_refusing, require_accepted, risk_id, select_questions
@@ -105,7 +105,7 @@ class Consent:
                 require_accepted(risks, self.acceptances)
             except Unconfirmed as error:
                 # The leader has worded the risks for this user. With references, an f-string would hide their names.
-                raise Unconfirmed(split(str(error))[0], error.names) from None
+                raise reworded(error, split(str(error))[0]) from None
         elif questions := select_questions(askable, self.acceptances):
             self.ask(questions)
             self.record_answer(questions)

@@ -168,7 +168,7 @@ def _refuse_during_delivery(view: View, subject: Subject) -> None:
             if subject.service
             else stack_of(volume) == subject.stack
         ):
-            raise Conflict(f"{subject.name} is getting new files: see `pyswarm why {volume.spec.name}`")
+            raise Conflict(t"{subject.name} is getting new files: see `pyswarm why {volume.spec.name}`")
 
 
 def _create_volume(tx: Transaction, subject: Subject, name: str, request: ReplacementRequest) -> None:

@@ -203,8 +203,8 @@ def request_backup(
         raise Conflict(f"volume {volume.spec.name} is not backed up until its copied data is scrubbed")
     if new_repository and not volume.spec.own_destination:
         raise Conflict(
-            f"volume {volume.spec.name} uses the cluster's repository: an administrator can create it again with "
-            "`pyswarm backup --new-repository`"
+            t"volume {volume.spec.name} uses the cluster's repository: an administrator can create it again with "
+            t"`pyswarm backup --new-repository`"
         )
     if not tx.view.is_ready(volume.node_id):
         raise Conflict(f"volume {volume.spec.name} cannot be backed up: no reachable node has its data")

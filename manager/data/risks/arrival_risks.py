@@ -10,6 +10,7 @@ from manager.data.risks.operation_risks import ArrivingData, find_arriving_data
 from manager.data.volumes.copies import writing_services
 from manager.mounts.mount_contents import find_contents
 from pyswarm.docker.labels import KEPT_OF
+from pyswarm.next_steps import advised
 from pyswarm.objects import MountContent, Reason, Volume
 from pyswarm.rules.data.contents import database_as_of
 from pyswarm.rules.data.versions import Mismatch
@@ -60,10 +61,10 @@ def _check_writers(staged: Staged, volume: Volume, origin: Volume, at: float) ->
             yield new_risk(RiskCode.DATABASE_VERSION_MISMATCH, text, service=name, files=files)
         elif (change := find_other_order(service.spec.task, contents)) and staged.tx.sees(service):
             name = service.spec.name
-            text = (
-                f"with the new data of {display_name(volume)}, service {name} would run {describe_harm(change)}. "
-                f"Load a dump instead (`pyswarm database load {name}`), or run `REINDEX DATABASE` in each database "
-                "before any client writes"
+            text = advised(
+                t"with the new data of {display_name(volume)}, service {name} would run {describe_harm(change)}. "
+                t"Load a dump instead (`pyswarm database load {name}`), or run `REINDEX DATABASE` in each database "
+                t"before any client writes"
             )
             yield new_risk(RiskCode.SORT_ORDER_CHANGES, text, service=name, library=change.new)
 

@@ -12,6 +12,7 @@ from manager.core.state import View
 from manager.data.risks.version_risks import list_changed_servers, list_next_contents
 from manager.data.volumes.left_mounts import find_mount
 from pyswarm.identity.stack_names import stack_of
+from pyswarm.next_steps import advised
 from pyswarm.objects import Config, DefinitionFile, Reason, Secret, Service, StackRevision
 from pyswarm.rules.data.contents import place_of
 from pyswarm.rules.data.engines import MARIADB, MONGODB, MYSQL, POSTGRESQL
@@ -130,5 +131,5 @@ def _describe(view: View, service: Service, variable: str) -> Reason:
         "`ALTER USER`"
     )
     if stack and view.stack(stack).variables:
-        text += f". `pyswarm stack env ls {stack} --replaced --reveal` shows earlier stored values"
+        text += advised(t". `pyswarm stack env ls {stack} --replaced --reveal` shows earlier stored values")
     return new_risk(RiskCode.OLD_PASSWORD_NEEDED, text, service=name, variable=variable)

@@ -14,6 +14,7 @@ from manager.mounts.volume_generations import copy_on
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.identity.mentions import mention
 from pyswarm.identity.stack_names import stack_of
+from pyswarm.next_steps import advised
 from pyswarm.objects import SLOT_OF_LABEL, Node, Reason, Volume, volume_name
 from pyswarm.objects.anonymous_volumes import mounts_of
 from pyswarm.objects.volume_operations import Copy, Move, Operation, Restore
@@ -97,11 +98,11 @@ def _describe_way_to_data(view: View, volume: Volume, target: Node | None) -> st
         and not is_data_missing(view, volume)
         and not is_disk_awaited(view, volume)
     ):
-        return f"To move it with its data, run `pyswarm volume move {name} {host}`"
+        return advised(t"To move it with its data, run `pyswarm volume move {name} {host}`")
     if stack := find_logged_stack(volume):
-        return f"To start from its backup and its log, run `pyswarm stack restore {stack}`"
+        return advised(t"To start from its backup and its log, run `pyswarm stack restore {stack}`")
     if volume.backups.at:
-        return f"To start from its backup, run `pyswarm volume restore --node {host} {name}`"
+        return advised(t"To start from its backup, run `pyswarm volume restore --node {host} {name}`")
     return f"To keep its data, bring back {view.hostname(volume.node_id)} with the disk that has it"
 
 
@@ -114,9 +115,9 @@ def find_needless_failovers(staged: Staged) -> Iterator[Reason]:
             continue
         if view.is_ready(before.node_id) and not is_data_missing(view, before):
             name, host = before.spec.name, view.hostname(after.node_id)
-            text = (
-                f"{name} goes back to its copy from {format_moment(replica.at)}, although its node is up; "
-                f"`pyswarm volume move {name} {host}` would move it without losing writes"
+            text = advised(
+                t"{name} goes back to its copy from {format_moment(replica.at)}, although its node is up; "
+                t"`pyswarm volume move {name} {host}` would move it without losing writes"
             )
             yield new_risk(RiskCode.LIVE_DATA_PASSED_OVER, text, volume=name, node=after.node_id)
 

@@ -6,6 +6,7 @@ from manager.core.staged import Staged
 from manager.data.volumes.copies import list_writers
 from pyswarm.identity.mentions import mention
 from pyswarm.identity.stack_names import stack_of
+from pyswarm.next_steps import advised
 from pyswarm.objects import Reason, Service, StackDefinition, StackRevision, Volume
 from pyswarm.rules.volumes.generations import generation_of, has_data
 from pyswarm.rules.volumes.volume_owners import display_name
@@ -47,11 +48,11 @@ def find_lost_writes(staged: Staged) -> Iterator[Reason]:
 def _find_older_files(revision: StackRevision, volumes: list[Volume]) -> Iterator[Reason]:
     for volume in volumes:
         if volume.spec.name in revision.older_files:
-            text = (
-                f"the files in {display_name(volume)} would be older than the database, whose newest rows may refer "
-                f"to missing ones. To avoid that, restore both to a backup from "
-                f"`pyswarm stack backups {revision.stack}`, or put back only some files with "
-                f"`pyswarm volume restore --path PATH {display_name(volume)}`"
+            text = advised(
+                t"the files in {display_name(volume)} would be older than the database, whose newest rows may refer "
+                t"to missing ones. To avoid that, restore both to a backup from "
+                t"`pyswarm stack backups {revision.stack}`, or put back only some files with "
+                t"`pyswarm volume restore --path PATH {display_name(volume)}`"
             )
             yield new_risk(RiskCode.FILES_OLDER_THAN_DATABASE, text, volume=volume.spec.name)
 
@@ -96,8 +97,8 @@ def _find_missing_volumes(staged: Staged, revision: StackRevision) -> Iterator[R
             continue
         volume = Volume(id="", spec=VolumeSpec(name=entry.name), owner=entry.owner)
         if any(mounts_volume(service.spec, volume) for service in stack.members(Service)):
-            text = (
-                f"the data that {display_name(volume)} had at the removal is gone, so {stack.name} would start without "
-                f"it. To avoid that, choose a backup from `pyswarm stack backups {stack.name}`"
+            text = advised(
+                t"the data that {display_name(volume)} had at the removal is gone, so {stack.name} would start without "
+                t"it. To avoid that, choose a backup from `pyswarm stack backups {stack.name}`"
             )
             yield new_risk(RiskCode.VOLUME_STARTS_EMPTY, text, volume=entry.name)

@@ -116,7 +116,7 @@ def _decrypt(path: Path, sealer: Sealer) -> bytes:
         raise Invalid(f"cannot read the backup {path}: {error.strerror}") from None
     except Fatal:
         raise Invalid(
-            f"the backup {path} is damaged, or is from another cluster: `pyswarm backup --list` shows others"
+            t"the backup {path} is damaged, or is from another cluster: `pyswarm backup --list` shows others"
         ) from None
 
 

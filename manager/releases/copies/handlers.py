@@ -128,7 +128,7 @@ class CopyService:
         self._authorize(tx.view, peer, stack, "keep")
         copy = _find_copy(tx.view, stack, tx.view.stack(stack).owner)
         if copy.is_rehearsal and not request.is_rehearsal:
-            raise Invalid(f"{stack} ends with its rehearsal: for a copy that lasts, use `pyswarm stack copy`")
+            raise Invalid(t"{stack} ends with its rehearsal: for a copy that lasts, use `pyswarm stack copy`")
         lifetime = tx.now - copy.created_at + LEASE if copy.is_rehearsal else 0.0
         previews.put(tx, replace(copy, lifetime=lifetime))
         return CopyPlan(code=RestoredCode(stack=copy.of))
@@ -144,6 +144,6 @@ class CopyService:
 def _find_copy(view: View, stack: str, original: str) -> Preview:
     copy = view.stack(stack).preview
     if copy is None or not copy.is_copy or copy.of != original:
-        raise NotFound(f"there is no temporary copy {stack}: see `pyswarm stack ls`")
+        raise NotFound(t"there is no temporary copy {stack}: see `pyswarm stack ls`")
     refuse_if_removed(copy)
     return copy

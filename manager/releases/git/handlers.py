@@ -163,8 +163,8 @@ class GitService:
         source = tx.view.stack(stack).repository
         if source is None and (owner := tx.view.get(StackPreviews, previewed_name(stack))):
             raise NotFound(
-                f"{stack} is not the preview of a branch: see `pyswarm preview ls {owner.id}`. A branch whose preview "
-                "was removed gets a new one with its next push"
+                t"{stack} is not the preview of a branch: see `pyswarm preview ls {owner.id}`. A branch whose preview "
+                t"was removed gets a new one with its next push"
             )
         if source is None:
             raise NotFound(
@@ -249,8 +249,8 @@ def _check_commit(view: View, request: ChangeGitRequest) -> None:
         raise Invalid(f"{request.commit[:80]!r} is not the full id of a commit")
     if request.keeps_commit and repositories.runs_other_files(view.revisions(request.stack)):
         raise Invalid(
-            f"stack {request.stack} runs files that are not from its repository: deploy them again, or replace them "
-            f"with `pyswarm stack git deploy {request.stack}`"
+            t"stack {request.stack} runs files that are not from its repository: deploy them again, or replace them "
+            t"with `pyswarm stack git deploy {request.stack}`"
         )
 
 

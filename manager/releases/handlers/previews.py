@@ -101,8 +101,8 @@ def access_for(view: View, access: Access, request: DeployRequest) -> Access:
     isolation.refuse_if_removed(preview)
     if preview.is_copy:
         raise Invalid(
-            f"stack {request.stack} is a temporary copy of {preview.of}: choose another name, or remove it with "
-            f"`pyswarm stack rm {request.stack}`"
+            t"stack {request.stack} is a temporary copy of {preview.of}: choose another name, or remove it with "
+            t"`pyswarm stack rm {request.stack}`"
         )
     if request.preview is None:
         raise Invalid(

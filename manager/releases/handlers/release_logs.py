@@ -66,4 +66,4 @@ def _select(history: list[StackRevision], request: ReleaseLogRequest) -> StackRe
             return revision
     wanted = f"revision {request.number}" if request.number else f"deploy of commit {request.commit}"
     wanted = wanted if request.number or request.commit else "deploy"
-    raise NotFound(f"stack {request.stack} has no {wanted}: see `pyswarm stack history {request.stack}`")
+    raise NotFound(t"stack {request.stack} has no {wanted}: see `pyswarm stack history {request.stack}`")

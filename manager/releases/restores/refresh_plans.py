@@ -60,7 +60,7 @@ def plan_refresh(
 ) -> RefreshPlan:
     """Return the plan. `past` says what a restore of the source would use. Raises Invalid or Conflict."""
     if view.unscrubbed_volumes(source):
-        raise Conflict(f"the data of stack {source} is not scrubbed yet: see `pyswarm status {source}`")
+        raise Conflict(t"the data of stack {source} is not scrubbed yet: see `pyswarm status {source}`")
     own, offered = _list_candidates(view, stack, source, is_admin)
     partners = match_volumes(view, own, offered)
     known = {volume.spec.name: volume for volume in (*own, *offered)}
@@ -183,8 +183,8 @@ def _pair(view: View, volume: Volume, partner: Volume, past: RestorePlan | None)
     if content := dumpable(contents):
         if past and pair.is_live:
             raise Invalid(
-                f"the database in {source.title} has no copy from that time: see "
-                f"`pyswarm stack backups {past.stack}`"
+                t"the database in {source.title} has no copy from that time: see "
+                t"`pyswarm stack backups {past.stack}`"
             )
         pair = replace(pair, database=_pair_servers(view, volume, partner, content))
     else:
@@ -192,8 +192,8 @@ def _pair(view: View, volume: Volume, partner: Volume, past: RestorePlan | None)
         pair = replace(pair, source=replace(source, log_of="", database=None))
     if pair.is_live and not view.is_ready(partner.node_id):
         raise Conflict(
-            f"cannot copy {source.title}, because node {view.hostname(partner.node_id)} is unreachable: choose a "
-            f"backup from `pyswarm stack backups {stack_of(partner)}`, and give its time with --at"
+            t"cannot copy {source.title}, because node {view.hostname(partner.node_id)} is unreachable: choose a "
+            t"backup from `pyswarm stack backups {stack_of(partner)}`, and give its time with --at"
         )
     return pair
 
@@ -257,8 +257,8 @@ def _require_databases(view: View, stack: str, source: str, settled: Collection[
     for key, name in _list_servers(view, stack):
         if name not in settled and key in others:
             raise Invalid(
-                f"the databases of {name} and {others[key]} are not in matching volumes, each in its own "
-                f"stack: copy it with `pyswarm database dump {others[key]} | pyswarm database load {name}`"
+                t"the databases of {name} and {others[key]} are not in matching volumes, each in its own "
+                t"stack: copy it with `pyswarm database dump {others[key]} | pyswarm database load {name}`"
             )
 
 

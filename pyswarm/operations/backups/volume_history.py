@@ -144,7 +144,7 @@ async def return_to_point(
                 f"only {wanted.volume} itself can return to what its former home node was left with"
             )
         case _ if target.volume is None or (point is None and source.is_removed):
-            raise NotFound(f"no such restore point: see `pyswarm volume backups {wanted.volume or ref}`")
+            raise NotFound(t"no such restore point: see `pyswarm volume backups {wanted.volume or ref}`")
         case _:
             # For the latest backup, the leader looks for one that the whole group has.
             backup = BackupReference(snapshot=point.id) if point and not point.is_latest else wanted

@@ -5,6 +5,7 @@ from dataclasses import replace
 
 from pyswarm.api import ALL_RISKS, CopyPlan, CopyStackRequest, DownloadRequest, PlanRefreshRequest
 from pyswarm.errors import Invalid, PyswarmError, reworded
+from pyswarm.next_steps import advised
 from pyswarm.operations.backups.refresh import plan_refresh, refresh_stack
 from pyswarm.operations.databases.tools import find_database
 from pyswarm.operations.events import ignore
@@ -38,10 +39,10 @@ async def copy_stack(
         on_event(StepBegun(Step.STARTING))
         await _await_revision(client, await client.copy_stack(replace(request, action="start")))
     except NotConverged as error:
-        advice = (
-            f"{request.original} is unchanged. See `pyswarm why {name}`, and then `pyswarm stack rm {name}`"
+        advice = advised(
+            t"{request.original} is unchanged. See `pyswarm why {name}`, and then `pyswarm stack rm {name}`"
         )
-        raise reworded(error, f"{error}\n{advice}") from None
+        raise reworded(error, advised(t"{error}\n{advice}")) from None
     except BaseException:
         await discard_copy(client, name)
         raise

@@ -5,6 +5,7 @@ from datetime import tzinfo
 
 from pyswarm.api import CopyPlan, CopyStackRequest
 from pyswarm.identity.stack_names import member_key
+from pyswarm.next_steps import advised
 from pyswarm.operations.backups.restore_wording import describe_origin
 from pyswarm.rules.backups.times import format_time
 
@@ -42,6 +43,8 @@ def describe_withheld(plan: CopyPlan, original: str) -> Iterator[str]:
 def advise(plan: CopyPlan, name: str) -> Iterator[str]:
     """Say how to use a copy that has started."""
     for service in (name for name in plan.databases if name in plan.services):
-        yield f"Query it in `pyswarm exec -it {service} sh`, or run `pyswarm database dump {service}`"
-    yield f"It is removed in a day. To keep it, run `pyswarm stack keep {name}`"
-    yield f"To remove it now, run `pyswarm stack rm {name}`"
+        yield advised(
+            t"Query it in `pyswarm exec -it {service} sh`, or run `pyswarm database dump {service}`"
+        )
+    yield advised(t"It is removed in a day. To keep it, run `pyswarm stack keep {name}`")
+    yield advised(t"To remove it now, run `pyswarm stack rm {name}`")

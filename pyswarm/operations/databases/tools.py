@@ -52,7 +52,7 @@ class Database:
     def running_task(self) -> Task:
         """Return the first running task. Raises Conflict if there is none."""
         if not self.tasks:
-            raise Conflict(f"service {self.name} has no running task: see `pyswarm why {self.name}`")
+            raise Conflict(t"service {self.name} has no running task: see `pyswarm why {self.name}`")
         return self.tasks[0]
 
 

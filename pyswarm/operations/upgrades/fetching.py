@@ -25,9 +25,9 @@ def fetch(version: str, scratch: Path) -> Sequence[Path]:
     origin = pip_origin()
     if checkout_project() is not None or "dir_info" in origin:
         raise Invalid(
-            f"pyswarm was installed from a checkout on this machine, so version {version} cannot be downloaded: "
-            f"in the checkout, run `git checkout v{version} && make wheel`, and then "
-            f"`pyswarm upgrade build/wheel/pyswarm-{version}-*.whl`"
+            t"pyswarm was installed from a checkout on this machine, so version {version} cannot be downloaded: "
+            t"in the checkout, run `git checkout v{version} && make wheel`, and then "
+            t"`pyswarm upgrade build/wheel/pyswarm-{version}-*.whl`"
         )
     return _wheel(version, origin, scratch)
 
@@ -39,8 +39,8 @@ def _debian(version: str, scratch: Path) -> Sequence[Path]:
         update_error = _run("apt-get", "update", "-q", cwd=scratch)
         if error := _run(*download, cwd=scratch):
             raise NotFound(
-                f"apt cannot download pyswarm {version}:\n{_quote(*update_error, *error)}\n"
-                "If no apt repository has it, pass the release's .deb file to `pyswarm upgrade`"
+                t"apt cannot download pyswarm {version}:\n{_quote(*update_error, *error)}\n"
+                t"If no apt repository has it, pass the release's .deb file to `pyswarm upgrade`"
             )
     return [*scratch.glob("*.deb")]
 

@@ -218,8 +218,8 @@ class Upgrade:
             if package.suffix == ".whl" and "python" not in program:  # 0.10.0
                 name = f"pyswarm_{self._packages.version}+{program['system']}.deb"
                 raise Invalid(
-                    f"{error}\nFrom {program['version']}, it needs the release's Debian package, which brings its own "
-                    f"Python: run `pyswarm upgrade ./{name}`"
+                    t"{error}\nFrom {program['version']}, it needs the release's Debian package, which brings its own "
+                    t"Python: run `pyswarm upgrade ./{name}`"
                 ) from None
             raise
         for file in await asyncio.to_thread(fetch_pinned, missing, self._packages.files):

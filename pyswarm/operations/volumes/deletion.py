@@ -35,7 +35,7 @@ def select_restore_points(volumes: Iterable[Volume], refs: Sequence[str]) -> lis
         if not (
             found := named or [point for point in points if ref in (point.id, point.id[:8], point.spec.name)]
         ):
-            raise NotFound(f"the nodes have no restore point of {ref}: `pyswarm volume backups` lists them")
+            raise NotFound(t"the nodes have no restore point of {ref}: `pyswarm volume backups` lists them")
         chosen.update(point.id for point in found)
     return [point for point in points if point.id in chosen or not refs]
 

@@ -39,7 +39,7 @@ async def plan_empty_start(client: Client, service: Service) -> Sequence[DiskWai
     waiting = await _list_waiting(client, service)
     if not waiting:
         name = service.spec.name
-        raise Conflict(f"service {name} does not wait for a disk: `pyswarm why {name}` shows its state")
+        raise Conflict(t"service {name} does not wait for a disk: `pyswarm why {name}` shows its state")
     hostnames = {node.id: node.hostname_or_id for node in await client.nodes()}
     waits: list[DiskWait] = []
     for node_id, cause in waiting:
@@ -66,7 +66,7 @@ async def start_empty(client: Client, service: Service, waits: Sequence[DiskWait
         await node_client.ask(client, WaiveDisk(disk=wait.disk, paths=wait.paths), node=wait.node_id)
     if not await within(TIMEOUT, _until_lifted(client, service, waits)):
         name = service.spec.name
-        raise Unavailable(f"service {name} still waits for its disk: `pyswarm why {name}` shows its state")
+        raise Unavailable(t"service {name} still waits for its disk: `pyswarm why {name}` shows its state")
 
 
 async def _give_up_volumes(client: Client, wait: DiskWait) -> None:

@@ -15,6 +15,7 @@ from pyswarm.api.node_commands import FindSwapObstacle
 from pyswarm.api.replacements import scratch_name
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError, Unavailable, reworded
 from pyswarm.identity.stack_names import stack_filter, stack_of
+from pyswarm.next_steps import join_advice, step
 from pyswarm.objects import PlanBasis, Reason, Service, Volume
 from pyswarm.objects.volume_operations import Load
 from pyswarm.operations.events import ignore
@@ -378,8 +379,8 @@ async def _find_way_back(client: Client, places: Sequence[ReplacedData], fallbac
         with suppress(Unavailable):  # the data is replaced, so missing advice must not fail the command
             points = (await client.restore_points(stack, only_recorded=True)).restore_points
             if any(entry.kept in kept for point in points for entry in point.volumes):
-                return f"pyswarm stack restore {stack} --undo"
-    return fallback or " && ".join(data.undo_command for data in places if data.kept_in)
+                return step(f"pyswarm stack restore {stack} --undo")
+    return step(fallback) or join_advice(" && ", (step(data.undo_command) for data in places if data.kept_in))
 
 
 async def wait_for_replacements(client: Client, subject: Service | str, on_event: OnEvent = ignore) -> None:

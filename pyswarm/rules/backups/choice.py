@@ -107,8 +107,8 @@ def choose_goal(past: Past, request: PlanRestoreRequest) -> Goal:
         goal = Goal(removal.at, removal) if removal else _latest_until(own, math.inf)
     if goal.point is not None and not past.is_reachable(goal.point):
         raise Conflict(
-            f"stack {past.stack}: the data of {format_time(goal.at)} is kept on a node that is down: bring that node "
-            f"back, or choose a backup from `pyswarm stack backups {past.stack}`"
+            t"stack {past.stack}: the data of {format_time(goal.at)} is kept on a node that is down: bring that node "
+            t"back, or choose a backup from `pyswarm stack backups {past.stack}`"
         )
     return goal
 
@@ -192,4 +192,4 @@ def _list_goals(past: Past, at: float) -> list[Goal]:
 
 
 def _not_found(past: Past, problem: str) -> NotFound:
-    return NotFound(f"stack {past.stack} {problem}: see `pyswarm stack backups {past.stack}`")
+    return NotFound(t"stack {past.stack} {problem}: see `pyswarm stack backups {past.stack}`")

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Literal
 
 from pyswarm.identity.workloads import REPORTS_CRASHES
+from pyswarm.next_steps import advised
 from pyswarm.objects import Service, Task, TaskState, alive
 from pyswarm.rules.services.convergence.progress import Progress, Verb
 from pyswarm.rules.tasks import serving
@@ -46,7 +47,7 @@ def find_lapse(service: Service, tasks: Sequence[Task], progress: Progress, now:
     has_ended = any(task.status.state in SELF_ENDED for task in tasks)
     if is_global(service) and not progress.desired and not has_ended:
         cause = "no available node meets its placement constraints"
-        return Lapse("no node", cause, "Check the nodes with `pyswarm node ls`.")
+        return Lapse("no node", cause, advised(t"Check the nodes with `pyswarm node ls`."))
     if progress.verb == Verb.COMPLETED and spec.endpoint.ports:
         cause = "it exited with code 0 and is not restarted, so nothing answers on its published ports"
         remedy = "To keep it running, set `restart: unless-stopped`."
@@ -58,8 +59,10 @@ def _find_due_command(service: Service) -> Lapse | None:
     if not service.is_pre_deploy_due:
         return None
     cause = "its `pre_deploy` command has not run since its stack's data was replaced, so the schema may be too old"
-    log = f"See `pyswarm logs {service.pre_deploy_job}`. " if service.pre_deploy_job else ""
-    return Lapse("migration", cause, f"{log}If it has failed, deploy the stack again, even without a change.")
+    log = advised(t"See `pyswarm logs {service.pre_deploy_job}`. ") if service.pre_deploy_job else ""
+    return Lapse(
+        "migration", cause, advised(t"{log}If it has failed, deploy the stack again, even without a change.")
+    )
 
 
 def _find_serving_lapse(tasks: Sequence[Task], spec: ServiceSpec, now: float) -> Lapse | None:

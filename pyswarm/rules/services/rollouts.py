@@ -3,6 +3,7 @@
 from dataclasses import replace
 
 from pyswarm.identity.workloads import recorded_stack
+from pyswarm.next_steps import step
 from pyswarm.objects import Service
 from pyswarm.specs import UpdateConfig, update_config
 
@@ -27,4 +28,6 @@ def update_settings(service: Service) -> UpdateConfig:
 def rollback_command(service: Service) -> str:
     """Return the command that undoes a service's last update. A stack's service is rolled back with its stack."""
     stack = recorded_stack(service.spec)
-    return f"pyswarm stack rollback {stack}" if stack else f"pyswarm service rollback {service.spec.name}"
+    return step(
+        f"pyswarm stack rollback {stack}" if stack else f"pyswarm service rollback {service.spec.name}"
+    )

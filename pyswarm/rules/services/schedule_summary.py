@@ -6,6 +6,7 @@ from typing import Literal
 
 from pyswarm.errors import Invalid
 from pyswarm.identity.stack_names import stack_of
+from pyswarm.next_steps import step
 from pyswarm.objects import JobStatus, Service
 from pyswarm.rules.domains.descriptions import utc
 from pyswarm.rules.services.jobs import has_replicas, is_active, schedule_start
@@ -63,5 +64,5 @@ def summarize_schedule(service: Service, now: float) -> ScheduleSummary | None:
 def resume_command(service: Service) -> str:
     """Return the command that ends a paused job's pause."""
     if service.job_status is not None and service.job_status.paused_at:
-        return f"pyswarm service resume {service.spec.name}"
+        return step(f"pyswarm service resume {service.spec.name}")
     return open_command(stack_of(service))

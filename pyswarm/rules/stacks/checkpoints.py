@@ -3,6 +3,7 @@
 from datetime import UTC
 
 from pyswarm.errors import accept_flags
+from pyswarm.next_steps import advised
 from pyswarm.objects import Checkpoint, Reason, StackRevision
 from pyswarm.rules.backups.times import format_time
 from pyswarm.status.risks import RiskCode, new_risk
@@ -68,8 +69,8 @@ def describe(stack: str, checkpoint: Checkpoint) -> list[str]:
     """Return the lines that give a checkpoint's outcome."""
     if not checkpoint.volumes:
         return list_gaps(checkpoint)
-    taken = (
-        f"took a checkpoint of {', '.join(checkpoint.volumes)}: {_command(stack, checkpoint)} returns to it"
+    taken = advised(
+        t"took a checkpoint of {', '.join(checkpoint.volumes)}: {_command(stack, checkpoint)} returns to it"
     )
     return [taken, *list_gaps(checkpoint)]
 
@@ -84,5 +85,5 @@ def data_hint(revision: StackRevision) -> str:
 
 def _command(stack: str, checkpoint: Checkpoint) -> str:
     if checkpoint.revision:
-        return f"`pyswarm stack rollback --with-data {stack}`"
-    return f"`pyswarm stack restore {stack} --at '{format_time(checkpoint.at, UTC)}'`"
+        return advised(t"`pyswarm stack rollback --with-data {stack}`")
+    return advised(t"`pyswarm stack restore {stack} --at '{format_time(checkpoint.at, UTC)}'`")

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 
 from pyswarm.identity.stack_names import member_key
+from pyswarm.next_steps import advised, join_advice
 from pyswarm.objects import Reason, StackRevision
 from pyswarm.rules.services.convergence.causes import Cause, recorded_cause, summary
 from pyswarm.rules.stacks.checkpoints import data_hint
@@ -43,16 +44,14 @@ def advice_for(revision: StackRevision) -> str:
         return ""
     service = failure.argument("service")
     if revision.applied_at:
-        return " ".join(
-            filter(None, (advice(failure, name=service), skip_hint(revision), data_hint(revision)))
-        )
-    text = f"`pyswarm stack deploy-log {revision.stack} {revision.number}` shows the whole output."
+        return join_advice(" ", (advice(failure, name=service), skip_hint(revision), data_hint(revision)))
+    text = advised(t"`pyswarm stack deploy-log {revision.stack} {revision.number}` shows the whole output.")
     if revision.not_started and failure.find(Code.EXITED):
         text += (
             f" These new services were not started before the command: {', '.join(revision.not_started)}. If it "
             f"needs one, add that to the `depends_on` of {service}."
         )
-    return " ".join(filter(None, (text, data_hint(revision))))
+    return join_advice(" ", (text, data_hint(revision)))
 
 
 def skip_hint(revision: StackRevision) -> str:
@@ -63,9 +62,9 @@ def skip_hint(revision: StackRevision) -> str:
     name, secrets = member_key(revision.stack, step), " --keep-secrets" if revision.keeps_secrets else ""
     skipped = (member_key(revision.stack, each) for each in (*revision.skipped_steps, step))
     options = " ".join(f"--skip-step {each}" for each in skipped)
-    return (
-        f"If revision {revision.restores} can run without its step {name}, for example on a newer schema, run "
-        f"`pyswarm stack rollback {options}{secrets} {revision.stack} {revision.restores}`."
+    return advised(
+        t"If revision {revision.restores} can run without its step {name}, for example on a newer schema, run "
+        t"`pyswarm stack rollback {options}{secrets} {revision.stack} {revision.restores}`."
     )
 
 
@@ -79,7 +78,9 @@ def rollback_hint(revision: StackRevision, history: Sequence[StackRevision]) -> 
     )
     if undid_itself or revision.rollback_refusal or target.number == revision.restores:
         return ""
-    return f"`pyswarm stack rollback {revision.stack}` returns the whole stack to revision {target.number}."
+    return advised(
+        t"`pyswarm stack rollback {revision.stack}` returns the whole stack to revision {target.number}."
+    )
 
 
 def output_origin(revision: StackRevision) -> str:

@@ -76,8 +76,8 @@ def refuse_placeholders(*specs: object) -> None:
     """Raise Invalid if something that is about to run contains a placeholder."""
     if name := min(find_placeholders(specs), default=None):
         raise Invalid(
-            f"variable {name} has only a placeholder for its generated value: give it a value, or "
-            "deploy the files that have its `x-pyswarm.generate` with `pyswarm stack deploy`"
+            t"variable {name} has only a placeholder for its generated value: give it a value, or "
+            t"deploy the files that have its `x-pyswarm.generate` with `pyswarm stack deploy`"
         )
 
 

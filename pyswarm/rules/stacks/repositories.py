@@ -5,6 +5,7 @@ from dataclasses import dataclass, replace
 from typing import Literal
 
 from pyswarm.errors import accept_flags
+from pyswarm.next_steps import advised, step
 from pyswarm.objects import GitSource, StackRevision
 from pyswarm.rules.stacks.failed_releases import failure_text
 from pyswarm.rules.stacks.revisions import files_revision, in_progress, live_commit
@@ -25,7 +26,7 @@ def state_of(source: GitSource) -> State:
 
 def describe_retry(source: GitSource) -> str:
     """Return the command that tries the commit again which could not be deployed."""
-    return f"pyswarm stack git deploy {source.id} {accept_flags(source.refused_risks)}".strip()
+    return step(f"pyswarm stack git deploy {source.id} {accept_flags(source.refused_risks)}".strip())
 
 
 def list_warnings(source: GitSource) -> list[str]:
@@ -33,7 +34,7 @@ def list_warnings(source: GitSource) -> list[str]:
     warnings = [f"last deploy from git: {text}" for text in source.warnings]
     if source.paused and source.settings.follow:
         warnings.insert(
-            0, f"deploys from git are paused: `pyswarm stack git resume {source.id}` resumes them"
+            0, advised(t"deploys from git are paused: `pyswarm stack git resume {source.id}` resumes them")
         )
     if source.redeploy and source.redeploy.failure:
         warnings.append(f"the running commit could not be deployed again: {source.redeploy.failure}")

@@ -4,6 +4,7 @@ import heapq
 from collections.abc import Iterable, Mapping, Sequence
 
 from pyswarm.identity.stack_names import member_key
+from pyswarm.next_steps import advised
 from pyswarm.objects import GitSource, StackRevision
 from pyswarm.rules.volumes.left_data import format_moment
 from pyswarm.specs import ServiceSpec
@@ -60,7 +61,9 @@ def live_commit(history: Sequence[StackRevision]) -> str:
 
 def warnings(revision: StackRevision) -> tuple[str, ...]:
     return tuple(
-        f"service {name} was already unhealthy, and does not count for this release: see `pyswarm why {name}`"
+        advised(
+            t"service {name} was already unhealthy, and does not count for this release: see `pyswarm why {name}`"
+        )
         for name in revision.excused
     )
 

@@ -1,6 +1,7 @@
 """Says what a closed stack's tasks may reach, and words that for users. Does no I/O."""
 
 from pyswarm.identity.stack_names import stack_of
+from pyswarm.next_steps import advised, step
 from pyswarm.objects import Closure, Task
 
 _RESTORED_CLUSTER = "*"
@@ -24,7 +25,7 @@ def guarded_original(closure: Closure | None) -> str:
 
 def open_command(stack: str) -> str:
     """Return the command that opens a closed stack. The services outside stacks open only with their cluster."""
-    return f"pyswarm stack open {stack}" if stack else "pyswarm backup --take-over"
+    return step(f"pyswarm stack open {stack}" if stack else "pyswarm backup --take-over")
 
 
 def describe_closure(stack: str, closure: Closure) -> str:
@@ -37,4 +38,4 @@ def describe_closure(stack: str, closure: Closure) -> str:
             f" Its published ports are closed. With a role for {original}, sign in at its domains, or use "
             "`pyswarm port-forward`."
         )
-    return f"{text} To open it, run `{open_command(stack)}`."
+    return advised(t"{text} To open it, run `{open_command(stack)}`.")

@@ -206,7 +206,7 @@ def latest_candidates(backups: Sequence[Backup], series: str, at: int | None = N
         return [each for each in backups if same_writer(each["series"], chosen[0])]
     if not (ids := series_at(times, chosen[0], at)):
         raise NotFound(
-            f"the volume has no backup from {rfc3339(at)[:19]}Z or earlier: `pyswarm volume backups` lists them"
+            t"the volume has no backup from {rfc3339(at)[:19]}Z or earlier: `pyswarm volume backups` lists them"
         )
     return [each for each in backups if each["series"] in ids and each["time"] < at + 1]
 

@@ -150,6 +150,6 @@ def _refuse_to_guess(points: Sequence[VolumePoint], is_unchosen: bool) -> None:
             for point in choices[:5]
         )
         raise Conflict(
-            f"several volumes have had the name {name}, so choose a restore point:{''.join(lines)}\n"
-            f"`pyswarm volume backups {name}` lists all of them"
+            t"several volumes have had the name {name}, so choose a restore point:{''.join(lines)}\n"
+            t"`pyswarm volume backups {name}` lists all of them"
         )

@@ -20,7 +20,6 @@ _LINES = """
     version
     top --no-stream
     stack backups shop
-    stack backups shop --format json
     stack cancel -d shop
     stack close shop--x --from shop
     stack config

@@ -38,6 +38,7 @@ from tests.unit.access.valued_cluster import (
     ValuedCluster,
     list_texts,
 )
+from tests.unit.answers import COMMANDS
 
 pytestmark = pytest.mark.needs("git")
 in_cluster = pytest.mark.asyncio(loop_scope="module")
@@ -315,19 +316,10 @@ async def test_what_the_cluster_reports_by_itself(cluster):
     ] == []
 
 
-def list_commands(group, words=()):
-    for name in group.list_commands(context := click.Context(group)):
-        command = group.get_command(context, name)
-        if isinstance(command, click.Group):
-            yield from list_commands(command, (*words, name))
-        elif not command.hidden:  # a hidden one only says what to use instead
-            yield " ".join((*words, name)), command
-
-
 def test_every_command_is_run_or_has_a_reason():
     excused = (name for names in commands.NOT_RUN.values() for name in names.split(", "))
     covered = {find_command(line)[0].callback for line in (*commands.LINES, *excused)}
-    assert [name for name, command in list_commands(cli) if command.callback not in covered] == []
+    assert [name for name, command in COMMANDS.items() if command.callback not in covered] == []
 
 
 def list_value_fields(cls, enclosing=()):

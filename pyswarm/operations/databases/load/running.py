@@ -66,13 +66,13 @@ async def check_kept(client: Client, target: Target, name: str) -> Volume:
     volume = await client.get(Volume, name)
     if original := volume.spec.labels.get(KEPT_OF):
         raise Invalid(
-            f"{name} is a restore point: run `pyswarm volume restore --snapshot {volume.id[:8]} {original}`"
+            t"{name} is a restore point: run `pyswarm volume restore --snapshot {volume.id[:8]} {original}`"
         )
     if not volume.spec.name.startswith(kept_prefix(target.database.service)) or not volume.node_id:
         raise Invalid(f"volume {name} has no files that a load into {target.database.name} has kept")
     if volume.node_id != target.node_id:
         raise Invalid(
-            f"volume {name} is not on the node of {target.database.name}: see `pyswarm volume move`"
+            t"volume {name} is not on the node of {target.database.name}: see `pyswarm volume move`"
         )
     return volume
 

@@ -193,8 +193,8 @@ def _select_kept(upgrade: DatabaseUpgrade, candidates: Sequence[Volume]) -> dict
     kept = {v.spec.labels[KEPT_OF]: v for v in candidates if v.kept_at == upgrade.kept_at}
     if missing := ", ".join(name for name in upgrade.volumes if name not in kept):
         raise NotFound(
-            f"the data that {missing} had before the upgrade has been removed: `pyswarm volume backups "
-            f"{upgrade.volumes[0]}` lists any backups of it"
+            t"the data that {missing} had before the upgrade has been removed: `pyswarm volume backups "
+            t"{upgrade.volumes[0]}` lists any backups of it"
         )
     return {name: kept[name] for name in upgrade.volumes}
 

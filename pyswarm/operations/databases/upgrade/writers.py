@@ -18,7 +18,7 @@ def require_one_replica(service: Service) -> None:
         raise Invalid(f"service {name} is stopped: start it first")
     if service.replicas != 1:
         raise Invalid(
-            f"service {name} needs exactly one replica for this: run `pyswarm service scale {name}=1`"
+            t"service {name} needs exactly one replica for this: run `pyswarm service scale {name}=1`"
         )
 
 
