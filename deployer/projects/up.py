@@ -1,5 +1,6 @@
 """Makes a project's services match its Compose file: the work of `up`, which other commands share."""
 
+import shlex
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
@@ -121,5 +122,5 @@ async def _check_external_networks(scope: Scope, specs: StackSpecs) -> None:
     if missing := sorted(external - existing):
         raise NotFound(
             t"network {missing[0]} declared as external, but could not be found: "
-            t"create it with `pyswarm network create {missing[0]}`"
+            t"create it with `pyswarm network create {shlex.quote(missing[0])}`"
         )

@@ -160,8 +160,6 @@ class ObjectService:
             service = desired.with_one_off_login(tx.view, spec.service)
             return desired.create_service(tx, one_offs.with_inherited_volumes(tx.view, service), id)
         if spec.network is not None:
-            if not stack_of(spec.network):
-                validate.new_network_name(spec.network.name)
             return self.factory.network(tx, spec.network, id)
         if spec.volume is not None:
             return self.factory.volume(tx, spec.volume, id)

@@ -242,11 +242,6 @@ def new_node_labels(names: Iterable[str]) -> None:
             raise Invalid(f"invalid label name {name[:80]!r}: write NAME=value, without spaces in the name")
 
 
-def new_network_name(name: str) -> None:
-    """Refuse the spaces that `network` allows for the sake of existing Compose files."""
-    _refuse(f"network {name!r}", _named(name))
-
-
 def cluster(spec: ClusterSpec) -> None:
     _refuse("cluster", _cluster(spec))
 

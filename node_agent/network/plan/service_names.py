@@ -132,7 +132,7 @@ def _build_zone(table: NetworkTable) -> Zone:
         for stack, found in stacks.items()
     }
     return Zone(
-        network=table.network.spec.name.lower(),
+        network=table.network.spec.name.lower().replace(" ", "-"),  # resolvers reject a name with a space
         names=names.pop(""),
         reverse=reverse,
         subnets=tuple(pool.subnet for pool in table.network.pools),

@@ -413,6 +413,13 @@ def test_zone() -> None:
     )
 
 
+def test_a_space_in_a_networks_name_is_a_hyphen_in_dns() -> None:
+    network = replace(LOCAL, spec=replace(LOCAL.spec, name="My net"))
+    zones = [service_names.zone(table(network, services=(WEB,)))]
+    assert service_names.reverse_lookup(zones, WEB.vip) == "web.my-net"
+    assert service_names.lookup(zones, "web.my-net") == (WEB.vip,)
+
+
 def test_a_service_without_dns_names_does_not_resolve() -> None:
     """On the ingress network services have a VIP and no name."""
     zones = [service_names.zone(table(services=(replace(WEB, names=()),)))]

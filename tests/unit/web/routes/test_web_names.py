@@ -7,10 +7,12 @@ from tests.unit.stack_releases import NODES, service, specs, write
 from tests.unit.web_client import web_client_over
 
 
-async def test_new_names_cannot_have_spaces_but_stored_ones_stay(tmp_path):
+async def test_a_new_name_may_have_a_space_only_for_a_network(tmp_path):
     old = replace(NODES[0], spec=replace(NODES[0].spec, labels={"old name": ""}))
     async with web_client_over(tmp_path, old) as ui:
-        assert "bad name" in (await ui("POST", "/api/networks", {"name": "bad name"}, status=400))["error"]
+        await asyncio.to_thread(ui.manager, "network", "create", "my net")
+        for name in (" net", "my\nnet", "my/net", "my;net"):
+            await asyncio.to_thread(ui.manager, "network", "create", name, code=1)
         update = ("node", "update", old.id, "--label-add")
         assert (
             "invalid label name" in (await asyncio.to_thread(ui.manager, *update, "zone: eu", code=1)).stderr
