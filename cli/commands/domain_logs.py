@@ -17,8 +17,10 @@ from pyswarm.api.node_commands import ReadAccessLog
 from pyswarm.docker.time_parsing import moment
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.objects import Node, Service
+from pyswarm.plumbing.concurrency import within
 from pyswarm.plumbing.printable import escaped
 from pyswarm.remote.node_client import ask_streaming, ready
+from pyswarm.rules.backups.times import parse_range
 from pyswarm.rules.domains.syntax import UI_SERVICE_ID, route_id
 from pyswarm.specs import Route
 lazy from pyswarm.client import Client
@@ -31,12 +33,16 @@ Entry = dict[str, Any]  # `Any`: a JSON object of the access log
 @click.option("-f", "--follow", is_flag=True, help="Follow log output.")
 @click.option("--format", type=click.Choice(("text", "json")), default="text", help="Output format.")
 @click.option(
-    "--since", default="", help="Show requests since timestamp (2026-01-02T15:04:05Z) or relative (42m)."
+    "--since",
+    default="",
+    metavar="TIME",
+    help="Show requests since this time, such as 14:32, 'yesterday 18:00' or 42m (ago).",
 )
+@click.option("--until", default="", metavar="TIME", help="Show requests before this time.")
 @click.option("-n", "--tail", default="all", help="Number of requests to show from the end of the log.")
 @connected
 async def logs(
-    client: Client, names: tuple[str, ...], follow: bool, format: str, since: str, tail: str
+    client: Client, names: tuple[str, ...], follow: bool, format: str, since: str, until: str, tail: str
 ) -> None:
     """Show the requests to some or all domains.
 
@@ -44,22 +50,28 @@ async def logs(
     20 MiB of lines."""
     cluster = (await client.info()).cluster
     routes = _routes(await client.services(), names, cluster.spec.ui_domain if cluster else None)
-    request = ReadAccessLog(routes=routes, tail=parse_tail(tail), since=moment(since, current_app().now()))
+    now, count = current_app().now(), parse_tail(tail)
+    first, last = (max(moment(bound, now), 0.0) for bound in parse_range(since, until, now))
+    # A node's own tail would count the requests after `last`.
+    request = ReadAccessLog(routes=routes, tail=-1 if last else count, since=first)
     nodes = await ready(client)
 
+    def is_in_range(entry: Entry) -> bool:
+        return first <= entry["time"] <= (last or entry["time"])
+
     def show(entry: Entry) -> None:
-        click.echo(json.dumps(entry) if format == "json" else _line(entry))
+        if is_in_range(entry):
+            click.echo(json.dumps(entry) if format == "json" else _line(entry))
 
     history: list[Entry] = []
     offsets = await asyncio.gather(*(_read(client, node, request, history.append) for node in nodes))
-    history.sort(key=lambda entry: entry["time"])
-    for entry in history[max(len(history) - request.tail, 0) if request.tail >= 0 else 0 :]:
+    history = sorted(filter(is_in_range, history), key=lambda entry: entry["time"])
+    for entry in history[max(len(history) - count, 0) if count >= 0 else 0 :]:
         show(entry)
-    if follow:
+    if follow and not 0 < last <= now:
         reached = ((node, offset) for node, offset in zip(nodes, offsets, strict=True) if offset is not None)
-        await asyncio.gather(
-            *(_read(client, node, replace(request, follow_from=at), show) for node, at in reached)
-        )
+        reads = (_read(client, node, replace(request, follow_from=at), show) for node, at in reached)
+        await within(last - now if last else None, asyncio.gather(*reads))
 
 
 def _routes(services: Sequence[Service], names: Sequence[str], ui_host: str | None) -> tuple[str, ...]:

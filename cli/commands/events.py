@@ -14,6 +14,7 @@ from pyswarm.docker.time_parsing import moment
 from pyswarm.objects import Volume
 from pyswarm.plumbing.clock import rfc3339, rfc3339_nanos
 from pyswarm.plumbing.printable import escaped
+from pyswarm.rules.backups.times import parse_range
 from pyswarm.rules.volumes.left_data import left_on
 from pyswarm.rules.volumes.volume_state import copied_at, failing, on_its_way
 from pyswarm.status.reasons import task_error
@@ -105,15 +106,20 @@ def line(event: EventMessage) -> str:
 @click.command(cls=GoCommand)
 @filter_option
 @click.option("--format", default="", metavar="FORMAT", help="Output format: json or a Go template.")
-@click.option("--since", default="", help="Show events since this time, up to 30 days ago.")
-@click.option("--until", default="", help="Stream events until this time.")
+@click.option(
+    "--since",
+    default="",
+    metavar="TIME",
+    help="Show events since this time, such as 14:32, 'yesterday 18:00' or 42m (ago).",
+)
+@click.option("--until", default="", metavar="TIME", help="Stream events until this time.")
 @connected
 async def events(client: Client, filters: tuple[str, ...], format: str, since: str, until: str) -> None:
     """Get real time events from the cluster."""
     app = current_app()
     template = parsed("{{json .}}" if format == "json" else format) if format else None
     now = app.now()
-    first, last = moment(since, now), moment(until, now)
+    first, last = (moment(bound, now) for bound in parse_range(since, until, now))
     if not first and (since or 0 < last < now):
         first = now - HISTORY_SECONDS
     stream = resuming.events(client, values.filters(filters), since=first, until=last)

@@ -20,6 +20,7 @@ from pyswarm.logs.ordering import Line
 from pyswarm.logs.search import MAX_CONTEXT, Search
 from pyswarm.logs.time_options import with_times
 from pyswarm.remote.log_lines import Prefix, ShortPrefix, label_lines, log_sources, print_lines
+from pyswarm.rules.backups.times import parse_range
 lazy from engine_api.containers.replicas import run_ids
 lazy from pyswarm.client import Client
 lazy from pyswarm.remote.resuming import log_parts
@@ -75,11 +76,14 @@ class LogLine(TypedDict):
 @click.option("--no-trunc", is_flag=True, help="Do not truncate output.")
 @click.option("--raw", is_flag=True, help="Do not neatly format logs.")
 @click.option(
-    "--since", default="", help="Show logs since timestamp (2026-01-02T15:04:05Z) or relative (42m)."
+    "--since",
+    default="",
+    metavar="TIME",
+    help="Show logs since this time, such as 14:32, 'yesterday 18:00' or 42m (ago).",
 )
 @click.option("-n", "--tail", default="all", help="Number of past lines to show for each replica.")
 @click.option("-t", "--timestamps", is_flag=True, help="Show timestamps.")
-@click.option("--until", default="", help="Show logs before a timestamp or a relative time (42m).")
+@click.option("--until", default="", metavar="TIME", help="Show logs before this time.")
 @works_locally
 @connected
 async def logs(client: Client, names: tuple[str, ...], everything: bool, **options: Any) -> None:
@@ -126,7 +130,10 @@ async def show_logs(
         sources.request(), tasks=tuple(runs), follow=follow, tail=parse_tail(tail), tail_until=bool(until)
     )
     request = with_times(
-        replace(request, search=search), since, until, timestamps=timestamps or wants_json(), now=now
+        replace(request, search=search),
+        *parse_range(since, until, now),
+        timestamps=timestamps or wants_json(),
+        now=now,
     )
     nodes = {} if raw or no_resolve else {n.id: n.description.hostname for n in await client.nodes()}
     prefix = None

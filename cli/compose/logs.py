@@ -25,6 +25,7 @@ from pyswarm.objects import Service, alive
 from pyswarm.plumbing.concurrency import end, first_result, until_first
 from pyswarm.remote.log_lines import label_lines, print_lines
 from pyswarm.remote.resuming import log_parts
+from pyswarm.rules.backups.times import parse_range
 lazy from pyswarm.client import Client
 
 RESET = "\x1b[0m"
@@ -170,10 +171,15 @@ async def follow_project(scope: Scope, names: Sequence[str], request: LogsReques
 @click.option("--index", type=int, default=0, help="Index of the container if service has multiple replicas.")
 @click.option("--no-color", is_flag=True, help="Produce monochrome output.")
 @click.option("--no-log-prefix", is_flag=True, help="Don't print prefix in logs.")
-@click.option("--since", default="", help="Show logs since a timestamp or a relative time (42m).")
+@click.option(
+    "--since",
+    default="",
+    metavar="TIME",
+    help="Show logs since this time, such as 14:32, 'yesterday 18:00' or 42m (ago).",
+)
 @click.option("-n", "--tail", default="all", help="Number of lines to show for each container.")
 @click.option("-t", "--timestamps", is_flag=True, help="Show timestamps.")
-@click.option("--until", default="", help="Show logs before a timestamp or a relative time (42m).")
+@click.option("--until", default="", metavar="TIME", help="Show logs before this time.")
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
 @in_project(guarded=False)
 async def logs(
@@ -209,7 +215,7 @@ async def logs(
         follow=follow,
         tail=plain.parse_tail(tail),
     )
-    request = with_times(request, since, until, timestamps=timestamps, now=now)
+    request = with_times(request, *parse_range(since, until, now), timestamps=timestamps, now=now)
     printer = Printer(
         services, prefix=not no_log_prefix, colours=coloured() and not no_color, timestamps=timestamps
     )

@@ -31,6 +31,7 @@ from pyswarm.identity.stack_names import read_stack_label, stack_of
 from pyswarm.objects import Service, Task
 from pyswarm.plumbing.clock import rfc3339, rfc3339_nanos
 from pyswarm.remote import node_client
+from pyswarm.rules.backups.times import parse_range
 from pyswarm.rules.volumes.kept_data import list_ordinary
 from pyswarm.specs import PortConfig
 lazy from cli.commands.container import processes
@@ -317,16 +318,20 @@ def record_change(known: dict[str, Task], run: Task, *, removed: bool) -> str:
 @click.command(cls=ComposeCommand)
 @click.option("--json", "as_json", is_flag=True, help="Output events as a stream of json objects.")
 @click.option(
-    "--since", default="", help="Show events since this timestamp, as far back as they are retained."
+    "--since",
+    default="",
+    metavar="TIME",
+    help="Show events since this time, such as 14:32, 'yesterday 18:00' or 42m (ago).",
 )
-@click.option("--until", default="", help="Stream events until this timestamp.")
+@click.option("--until", default="", metavar="TIME", help="Stream events until this time.")
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
 @in_project(guarded=False)
 async def events(scope: Scope, as_json: bool, since: str, until: str, names: tuple[str, ...]) -> None:
     """Receive real time events from containers."""
     services = {each.id: each for each in scope.observed.chosen(names, one_offs=not names)}
     known = {each.id: each for each in scope.tasks} if not since else {}
-    first, last = moment(since, scope.clock.now()), moment(until, scope.clock.now())
+    now = scope.clock.now()
+    first, last = (moment(bound, now) for bound in parse_range(since, until, now))
     stream = resuming.events(scope.client, [("type", "task"), ("type", "service")], since=first, until=last)
     async with aclosing(ending(stream, last, scope.clock.now, past=bool(first))) as bounded:
         async for event in bounded:

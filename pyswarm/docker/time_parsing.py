@@ -1,4 +1,4 @@
-"""Parses times and durations as users and Docker's clients write them. Does no I/O."""
+"""Parses durations, and times as Docker's API takes them. Does no I/O."""
 
 import re
 from datetime import UTC, datetime

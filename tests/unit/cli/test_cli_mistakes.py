@@ -48,7 +48,7 @@ MISTAKES = [
     ("why wbe", "No such service", "did you mean web?"),
     ("stack deploy typo.yml shop", "name the stack with -p", "-p shop typo.yml"),
     ("stack deploy -f typo.yml shop", "has no option -f", "use -c typo.yml"),
-    ("logs --since yesterday web", "invalid time 'yesterday'", "2026-01-02T15:04:05Z"),
+    ("logs --since soon web", "'soon' is not a time", "2027-01-05T14:32:07Z"),
     ("context use office", "context not found", "pyswarm context ls"),
 ]
 

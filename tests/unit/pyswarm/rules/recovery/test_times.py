@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from pyswarm.errors import Invalid
-from pyswarm.rules.backups.times import format_time, parse_time
+from pyswarm.rules.backups.times import format_time, parse_range, parse_time
 
 BERLIN = ZoneInfo("Europe/Berlin")
 
@@ -45,6 +45,10 @@ NOW = utc("2027-01-06 14:00:00")
         ("10 minutes ago", "2027-01-06 13:50"),
         ("an hour ago", "2027-01-06 13:00"),
         ("1 day 2 hrs 30s ago", "2027-01-05 11:59:30"),
+        ("2027-01-05T14", "2027-01-05 13:00"),
+        ("2027-01-05T1432Z", "2027-01-05 14:32"),
+        ("2027-01-05Z", "2027-01-05 00:00"),
+        ("2027-01-05-02:00", "2027-01-05 02:00"),
         ("2h", "2027-01-06 12:00"),
         ("now", "2027-01-06 14:00"),
         (str(int(NOW) - 1), "2027-01-06 13:59:59"),
@@ -52,6 +56,29 @@ NOW = utc("2027-01-06 14:00:00")
 )
 def test_a_time_is_local_unless_it_names_a_zone(text: str, expected: str) -> None:
     assert parse_time(text, NOW, BERLIN) == utc(expected)
+    assert [float(bound) for bound in parse_range(text, text, NOW, BERLIN)] == [
+        pytest.approx(utc(expected), abs=1e-5)
+    ] * 2
+
+
+@pytest.mark.parametrize(
+    ("text", "bound"),
+    [
+        ("", ""),
+        ("-62135596800", "-62135596800"),
+        ("1700000000.999999999", "1700000000.999999999"),
+        ("2023-11-14T22:13:20.999999999Z", "1700000000.999999999"),
+        ("0001-01-01T00:00:00Z", "-62135596800.000000000"),
+        ("-1h", f"{NOW + 3600:.9f}"),
+    ],
+)
+def test_a_bound_keeps_its_nanoseconds_and_need_not_be_in_the_past(text: str, bound: str) -> None:
+    assert parse_range("", text, NOW, BERLIN) == ("", bound)
+
+
+@pytest.mark.parametrize(("since", "until"), [("14:00", "2027-01-06 15:00"), ("15:30", "2027-01-05 15:00")])
+def test_a_range_of_two_times_of_day_is_not_empty(since: str, until: str) -> None:
+    assert float(parse_range(since, "16:00", NOW, BERLIN)[1]) == utc(until)
 
 
 @pytest.mark.parametrize(
