@@ -65,6 +65,7 @@ nav:
           - guides/web-ui.md
           - guides/sign-in.md
           - guides/remote-access.md
+          - guides/scripts.md
           - guides/import.md
           - guides/migrating-from-swarm.md
           - guides/troubleshooting.md

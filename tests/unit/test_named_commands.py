@@ -10,6 +10,9 @@ import click
 import pytest
 
 from cli.main import cli
+from pyswarm.next_steps import interleave
+from pyswarm.status import wording
+from tests.unit.answers import COMMANDS
 
 ROOT = Path(__file__).parents[2]
 SOURCES = sorted(
@@ -122,3 +125,46 @@ def test_the_check_detects_wrong_commands() -> None:
     assert wrong(["node", "update", "--colour", "red"]) == "node update --colour: no such flag"
     assert wrong(["exec", "-it", "web", "sh", "--nope"]) == ""
     assert wrong(["--context", "prod", "node", "ls", "-q"]) == ""
+
+
+def list_steps(source: Path) -> Iterator[str]:
+    """Yield the next steps of a module's templates, with x for each value."""
+    for node in ast.walk(ast.parse(source.read_text())):
+        if isinstance(node, ast.TemplateStr):
+            literals = "".join(p.value if isinstance(p, ast.Constant) else "\0" for p in node.values).split(
+                "\0"
+            )
+        elif (
+            source == Path(wording.__file__)
+            and isinstance(node, ast.Constant)
+            and isinstance(node.value, str)
+        ):
+            literals = re.split(r"\{\w+\}", node.value)
+        else:
+            continue
+        yield from interleave(literals, ["x"] * (len(literals) - 1))[1]
+
+
+def is_complete(step: str) -> bool:
+    """Return whether a command line has its arguments, and a value for each option."""
+    path = max((path for path in COMMANDS if f"{step} ".startswith(f"pyswarm {path} ")), key=len, default="")
+    if not path:
+        return "x" in step.split()[:3]  # a value names the command
+    command = COMMANDS[path]
+    try:
+        given, _, _ = command.make_parser(click.Context(command)).parse_args(
+            shlex.split(step)[1 + len(path.split()) :]
+        )
+    except click.UsageError:
+        return False
+    needed = (param.name for param in command.params if param.required)
+    return given.get("help") is True or all(
+        isinstance(given.get(name), str | tuple | list) for name in needed
+    )
+
+
+def test_next_steps_are_complete_commands() -> None:
+    sources = (source for source in SOURCES if BEGINNING.search(source.read_text()))
+    steps = {(source.relative_to(ROOT).as_posix(), step) for source in sources for step in list_steps(source)}
+    assert len(steps) > 150
+    assert sorted(entry for entry in steps if not is_complete(entry[1])) == []

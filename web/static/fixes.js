@@ -8,6 +8,8 @@ export const FIXES = {
   roll_back_stack: { label: "Roll back", needs: "operator", run: (_, stack) => go(`/history/${encodeURIComponent(stack)}?rollback`) },
   change_image: { label: "Change image", needs: "operator", kind: "service", run: async (service) => (await import("./actions.js")).updateImage(service) },
   open_service: { label: "Show dependency", kind: "service", run: (service) => go(`/services/${encodeURIComponent(service.spec.name)}`) },
+  open_logs: { label: "Show logs", run: (_, name) => go(`/logs?of=${encodeURIComponent(name)}`) },
+  open_history: { label: "Show history", run: (_, stack) => go(`/history/${encodeURIComponent(stack)}`) },
   open_nodes: { label: "Show nodes", run: () => go("/nodes") },
   open_images: { label: "Show images", run: (_, node) => go(node ? `/images?node=${node}` : "/images") },
   add_node: { label: "Add a node", needs: "admin", run: async () => (await import("./node-actions.js")).join() },

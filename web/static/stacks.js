@@ -104,7 +104,7 @@ customElements.define(
           "div",
           { class: "stack" },
           unhealthy.map((service) => h("div", { key: service.id }, h("h2", { class: "problem-heading" }, h("a", { href: linkTo.service(service) }, shortName(service))), problemCard("service", service.id))),
-          summary?.problems.map(({ about, level, cause, remedy }) => h("div", { key: `${about} ${cause}` }, h("h2", { class: "problem-heading break" }, about), problemBox({ lines: [cause], advice: remedy ? [remedy] : [] }, level === "unhealthy"))),
+          summary?.problems.map(({ about, level, cause, remedy, fixes }) => h("div", { key: `${about} ${cause}` }, h("h2", { class: "problem-heading break" }, about), problemBox({ lines: [cause], advice: remedy ? [remedy] : [], fixes }, level === "unhealthy"))),
           summary?.closed && h("div", { key: "closed" }, problemBox({ lines: [summary.closed], advice: [] }, false)),
           summary?.maintenance && h("div", { key: "maintenance" }, problemBox({ lines: [summary.maintenance], advice: [] }, false)),
           name && releaseCard(name),

@@ -1,10 +1,11 @@
 """Choose the buttons that the web UI offers for a problem. `static/fixes.js` draws them and carries them out."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-from pyswarm.diagnosis.explanations import can_roll_back
+from pyswarm.diagnosis.explanations import Answer, can_roll_back
 from pyswarm.diagnosis.health import Health
 from pyswarm.identity.workloads import recorded_stack
+from pyswarm.next_steps import steps_of
 from pyswarm.objects import Node, NodeState, Reason, Service, Volume
 from pyswarm.status.codes import Code
 
@@ -26,6 +27,36 @@ _BY_CODE: Mapping[str, tuple[str, str]] = {
 """Maps a reason code (why a service is unhealthy) to the button that the web UI offers for it, as (action, argument
 name). The reason's argument of that name identifies the object to act on; the name is "" if the action needs no object.
 """
+_BY_COMMAND: Mapping[str, str] = {
+    "logs": "open_logs",
+    "service logs": "open_logs",
+    "stack logs": "open_logs",
+    "stack history": "open_history",
+    "stack deploy-log": "open_history",
+    "stack restore": "open_history",
+    "stack rollback": "roll_back_stack",
+    "service rollback": "roll_back",
+    "node update --availability active": "activate_node",
+    "volume backup": "back_up_volume",
+}
+"""The action that does what a next step does, for the step's first argument."""
+
+
+def for_advice(texts: Iterable[str]) -> list[Fix]:
+    """Return a button for each next step that the web UI can take."""
+    fixes: list[Fix] = []
+    for step in steps_of(*texts):
+        for command, action in _BY_COMMAND.items():
+            before, found, arguments = step.partition(f"pyswarm {command} ")
+            if found and not before and "--" not in arguments:  # no button has these options
+                fixes.append((action, arguments.split()[0]))
+    return list(dict.fromkeys(fixes))
+
+
+def with_advice(fixes: Sequence[Fix], answer: Answer) -> Sequence[Fix]:
+    """Add the buttons for a diagnosis's advice. The failed task's log has a button of its own."""
+    present = {action for action, _ in fixes} | ({"open_logs"} if answer.log_of else set[str]())
+    return [*fixes, *(fix for fix in for_advice(answer.todo) if fix[0] not in present)]
 
 
 def for_service(service: Service, health: Health) -> Sequence[Fix]:

@@ -6,6 +6,7 @@ from typing import Any
 from pyswarm.diagnosis.explanations import Answer
 from pyswarm.diagnosis.stacks import ServiceSummary, ServiceVerdict, StackSummary, State
 from pyswarm.docker import human
+from web.views.fixes import for_advice
 
 # `Any`: JSON.
 
@@ -28,7 +29,7 @@ def of_stack(stack: StackSummary) -> dict[str, Any]:
         "maintenance": stack.maintenance,
         "closed": stack.closed,
         "problems": [
-            asdict(problem)
+            {**asdict(problem), "fixes": for_advice([problem.remedy])}
             for problem in stack.problems
             if problem not in of_services and problem.about != stack.name
         ],

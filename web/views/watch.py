@@ -513,7 +513,7 @@ def _serialize_status(status: Status | None) -> dict[str, Any] | None:
             "todo": list(status.answer.todo),
             "going": status.minor,
             "log_of": status.answer.log_of,
-            "fixes": status.fixes,
+            "fixes": fixes.with_advice(status.fixes, status.answer),
             "fingerprint": dismissal.serialize(status.fingerprint),
         }
     if status.paths_down:
