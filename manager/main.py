@@ -515,7 +515,7 @@ def _run(config: NodeConfig) -> None:
     if supervisor.hold(config.run / "manager.lock") is None:
         raise Fatal(f"another manager is already running on {config.state}: stop it first")
     if config.role != "manager":
-        raise Fatal(t"this node is not a manager: use `pyswarm node promote` to make it one")
+        raise Fatal("this node is not a manager: use `pyswarm node promote` to make it one")
     if clones.is_clone(config.run):
         log.error("the manager stays stopped, because this machine is a clone: see `pyswarm doctor`")
         signal.pause()  # if it exited, it would be restarted

@@ -118,7 +118,7 @@ def _add_and_remove(present: Any, added: Sequence[str], removed: Sequence[str], 
     for each in removed:
         if each.partition("=")[0] not in rows:
             raise Invalid(
-                t"this node has no {flag.replace('_', ' ')} {each!r}: see `pyswarm node inspect --pretty`"
+                f"this node has no {flag.replace('_', ' ')} {each!r}: see `pyswarm node inspect --pretty`"
             )
         del rows[each.partition("=")[0]]
     if isinstance(present, Mapping):

@@ -128,8 +128,8 @@ def restore(
     if config is not None and not new_machine.is_repeated(config, request, force=force and not stacks):
         if stacks:
             raise Invalid(
-                t"--stack needs a machine that is in no cluster: here, use `pyswarm stack rollback` and "
-                t"`pyswarm volume restore`"
+                "--stack needs a machine that is in no cluster: here, use `pyswarm stack rollback` and "
+                "`pyswarm volume restore`"
             )
         with journal.workspace(config.state) as directory:
             file, _ = asyncio.run(new_machine.fetch_state(request, directory))

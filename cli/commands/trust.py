@@ -142,8 +142,8 @@ async def ca(
     )
     if not quiet:
         warn(
-            t"Join tokens and exported contexts stop working with the old root CA. After the rotation, run "
-            t"`pyswarm context export` on a manager for each context, and import the new file."
+            "Join tokens and exported contexts stop working with the old root CA. After the rotation, run "
+            "`pyswarm context export` on a manager for each context, and import the new file."
         )
     if detach:
         return
@@ -194,7 +194,7 @@ async def unlock_key(client: Client, quiet: bool, rotate: bool) -> None:
     """Show or rotate the key that unlocks managers after a restart."""
     key = await client.unlock_key(rotate=rotate, on_warning=warn)
     if not key:
-        raise Conflict(t"no unlock key is set: enable autolock with `pyswarm swarm update --autolock=true`")
+        raise Conflict("no unlock key is set: enable autolock with `pyswarm swarm update --autolock=true`")
     if quiet:
         click.echo(key)
         return

@@ -146,7 +146,7 @@ async def create(
             raise
         if not spec.labels.items() <= found.spec.labels.items():
             warn(
-                t"{spec.name}: exists, and keeps its labels: change them with `pyswarm volume update --label-add`"
+                f"{spec.name}: exists, and keeps its labels: change them with `pyswarm volume update --label-add`"
             )
     click.echo(spec.name)
 

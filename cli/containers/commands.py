@@ -165,7 +165,7 @@ async def _standalone(client: Client, name: str, service_command: str) -> tuple[
 async def _startable(client: Client, name: str) -> tuple[Container, Service]:
     container, service = await _standalone(client, name, "scale SERVICE=N")
     if container.state == "paused":
-        raise Conflict(t"container {name} is paused: use `pyswarm container unpause`")
+        raise Conflict(f"container {name} is paused: use `pyswarm container unpause`")
     return container, service
 
 

@@ -203,7 +203,7 @@ class _Copier:
                 ):
                     await self._client.wait_for_change(("type", "task"))
         except TimeoutError:
-            raise Unavailable(t"the services did not stop for the copy: see `pyswarm stack ps`") from None
+            raise Unavailable("the services did not stop for the copy: see `pyswarm stack ps`") from None
 
     async def _fill(self, name: str, node: Node, *, from_node: bool) -> None:
         client, sources, labels = self._client, self._sources[name], stack_labels(self._specs.stack)

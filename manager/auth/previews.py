@@ -173,6 +173,6 @@ def check_use(
     is_allowed = record is not None and permission(obj) in record.allowed
     if not is_allowed and stack_of(obj) != preview.stack:
         raise PermissionDenied(
-            t"a preview may not use {permission(obj)}, which is not its own: {remedy}, or "
-            t"have an administrator run `pyswarm preview allow {preview.of} {permission(obj)}`"
+            f"a preview may not use {permission(obj)}, which is not its own: {remedy}, or "
+            f"have an administrator run `pyswarm preview allow {preview.of} {permission(obj)}`"
         )

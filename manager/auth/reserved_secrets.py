@@ -114,8 +114,8 @@ def check_new(view: View, before: ClusterSpec, after: ClusterSpec) -> None:
         secret = view.by_name(Secret, name)
         if name not in current and secret is not None and (cause := next(_exposures(view, secret), "")):
             raise Conflict(
-                t"secret {name} cannot be used for the cluster's setting {setting}, because {cause}: create "
-                t"another secret, with a new value, with `pyswarm secret create`"
+                f"secret {name} cannot be used for the cluster's setting {setting}, because {cause}: create "
+                "another secret, with a new value, with `pyswarm secret create`"
             )
 
 

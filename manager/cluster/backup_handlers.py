@@ -105,7 +105,7 @@ class BackupService:
             current.data_backup or DEFAULT_SCHEDULE,
         )
         if not (to := request.to or state.to):
-            raise Conflict(t"the cluster has no backup destination: set one with `pyswarm backup --to`")
+            raise Conflict("the cluster has no backup destination: set one with `pyswarm backup --to`")
         if has_password(to):
             raise Invalid(
                 "a stack's users can see the destination, so it must not contain a password: put "

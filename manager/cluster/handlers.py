@@ -176,7 +176,7 @@ class ClusterService:
             cluster = tx.view.cluster
             if cluster is None or not cluster.spec.autolock:
                 raise Conflict(
-                    t"managers are not locked: enable autolock with `pyswarm swarm update --autolock=true`"
+                    "managers are not locked: enable autolock with `pyswarm swarm update --autolock=true`"
                 )
             tx.put(self.manager.locked(cluster, True))
 

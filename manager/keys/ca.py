@@ -326,8 +326,8 @@ class CAService:
             node = known if known is not None else self._new_node(node_id, role, request)
             if node.spec.role != role:
                 raise Conflict(
-                    t"node {node.description.hostname or node_id} has already joined as {node.spec.role}: "
-                    t"change its role with `pyswarm node promote` or `demote`"
+                    f"node {node.description.hostname or node_id} has already joined as {node.spec.role}: "
+                    "change its role with `pyswarm node promote` or `demote`"
                 )
             answer = await self._sign(cluster, request.csr, node)
             if answer is not None:

@@ -97,7 +97,7 @@ def request_state_backup(
     A takeover includes the volumes that were restored with the cluster. Raises Conflict if there is nothing to do."""
     if new_repository:
         if cluster.spec.backup is None or not cluster.spec.backup.to:
-            raise Conflict(t"the cluster has no backup destination: set one with `pyswarm backup --to`")
+            raise Conflict("the cluster has no backup destination: set one with `pyswarm backup --to`")
         cluster = replace(cluster, new_backup_repository=True)
     if take_over:
         if not is_copy(cluster.backup_series):

@@ -13,8 +13,8 @@ def cluster_backup_secret(view: View, name: str) -> Secret:
     secret = view.by_name(Secret, name)
     if secret is None or has_stack_label(secret.spec.labels):  # a stack's users could replace it
         raise Invalid(
-            t"the backups' secret {name} does not exist, or belongs to a stack: "
-            t"create one with `pyswarm secret create`"
+            f"the backups' secret {name} does not exist, or belongs to a stack: "
+            "create one with `pyswarm secret create`"
         )
     return secret
 

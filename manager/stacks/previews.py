@@ -166,8 +166,8 @@ def open_copy(
 def _check_limit(record: StackPreviews, settings: PreviewSettings) -> None:
     if sum(not preview.is_rehearsal for preview in record.active) >= settings.limit:
         raise Conflict(
-            t"stack {record.id} has reached its limit of {settings.limit} previews: remove one with "
-            t"`pyswarm preview rm`, or raise x-pyswarm.previews.limit"
+            f"stack {record.id} has reached its limit of {settings.limit} previews: remove one with "
+            "`pyswarm preview rm`, or raise x-pyswarm.previews.limit"
         )
 
 

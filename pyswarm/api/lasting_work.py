@@ -113,7 +113,7 @@ def _volume_move(name: str, move: VolumeMove) -> LastingWork:
     match move.operation:
         case Move():
             return LastingWork(
-                f"move of {name}", advised(t"{follow}. Afterwards, `pyswarm volume move` can move it back")
+                f"move of {name}", (f"{follow}. Afterwards, `pyswarm volume move` can move it back")
             )
         case Restore():
             return LastingWork(f"restore of {name}", f"{follow}. {content_is_kept}")

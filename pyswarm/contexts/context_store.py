@@ -158,7 +158,7 @@ def unpacked(data: bytes) -> Stored:
         return Stored(context, found["ca"].encode(), found["cert"].encode(), found["key"].encode())
     except ValueError, KeyError, TypeError, AttributeError:
         raise Invalid(
-            t"the file is not a pyswarm context: create one with `pyswarm context export` on a manager"
+            "the file is not a pyswarm context: create one with `pyswarm context export` on a manager"
         ) from None
 
 
@@ -188,7 +188,7 @@ def remove(name: str, *, force: bool = False) -> None:
     if name == current():
         if not force:
             raise Conflict(
-                t"context {name!r} is in use, set another one with `pyswarm context use` or use --force"
+                f"context {name!r} is in use, set another one with `pyswarm context use` or use --force"
             )
         use(DEFAULT)
     _delete_directory(name)

@@ -102,7 +102,7 @@ class Endpoint:
         text = f"context {context.name!r} {context_expiry.state(context, now)}"
         if now >= context.expires_at:
             raise Unavailable(
-                t"{text}: have an administrator run `pyswarm context export`, and import the new file"
+                f"{text}: have an administrator run `pyswarm context export`, and import the new file"
             )
         flags = () if pki.identity(self._tls.cert).role == "user" else ("--admin",)
         warn(f"{text}. {context_expiry.remedy(context.name, *flags)}")
@@ -120,8 +120,8 @@ class Endpoint:
             )
         if self._tls is None:
             raise Invalid(
-                t"{self._host}: a remote manager requires a client certificate: create a context for it with "
-                t"`pyswarm context create` and select it with --context, or use ssh://user@host"
+                f"{self._host}: a remote manager requires a client certificate: create a context for it with "
+                "`pyswarm context create` and select it with --context, or use ssh://user@host"
             )
         if synchronous:
             raise NotUnderstood(f"cannot connect to {self._host} with TLS in synchronous mode")

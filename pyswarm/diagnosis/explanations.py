@@ -1109,10 +1109,8 @@ def _failover_caveats(group: Sequence[Volume], cluster: Snapshot) -> Iterable[st
     for revision in cluster.revisions:
         if revision.stack == stack and volume.started_from < revision.applied_at < failed_over_at:
             yield (
-                advised(
-                    t"The copy is older than revision {revision.number}: repeat any `pre_deploy` migration with "
-                    t"`pyswarm stack run`, and any change of the database's password."
-                )
+                f"The copy is older than revision {revision.number}: repeat any `pre_deploy` migration with "
+                "`pyswarm stack run`, and any change of the database's password."
             )
     if saved := next((member for member in group if member.backups.ahead_of_failover), None):
         backup = saved.backups.ahead_of_failover[:8]

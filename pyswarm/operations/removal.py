@@ -66,9 +66,9 @@ async def wait_until_gone(
             )
         if timeout is None and now - changed >= _stop_timeout(left.tasks):
             raise Conflict(
-                t"the removal of stack {stack} has made no progress for {now - changed:.0f} s; still "
-                t"present: {left.names}. The managers keep trying. Check the nodes of these tasks (`pyswarm "
-                t"stack ps`), or remove an unresponsive node with `pyswarm node rm --force`"
+                f"the removal of stack {stack} has made no progress for {now - changed:.0f} s; still "
+                f"present: {left.names}. The managers keep trying. Check the nodes of these tasks (`pyswarm "
+                "stack ps`), or remove an unresponsive node with `pyswarm node rm --force`"
             )
         await client.wait_for_change(stack_filter(stack))
     for node in left.down:

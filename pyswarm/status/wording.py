@@ -116,7 +116,7 @@ def _before_leaving_volume(fields: Fields) -> str:
     if ":" not in fields["volume"] and not fields["writers"]:
         text += ". In a Compose file, a volume with a new key keeps its data with `name: {volume}`"
     if fields["conflict"] == "version":
-        text += ".\n`pyswarm database upgrade` changes a database's version"
+        text += ".\n`pyswarm database upgrade SERVICE` changes a database's version"
     elif fields["target_label"] and not (fields["returned"] or fields["conflict"]):
         text += (
             ".\nTo copy the data to {target} instead, run `pyswarm service rm {service}`, "
@@ -164,7 +164,7 @@ def _data_left_in_volume(fields: Fields) -> str:
         )
         text += " after `pyswarm volume move {volume} {move_to}`" if fields["move_to"] else ""
         text += (
-            ". `pyswarm database upgrade` changes a database's version"
+            ". `pyswarm database upgrade SERVICE` changes a database's version"
             if fields["conflict"] == "version"
             else ""
         )
@@ -716,7 +716,7 @@ _RUN_IF_OFF = (
     "Bring {node} back. If it is switched off, run the job now with `pyswarm service update --force {name}`."
 )
 _UNPIN = (
-    "If the node that the service is pinned to is gone permanently, remove it with `pyswarm node rm`, copy the "
+    "If the node that the service is pinned to is gone permanently, remove it with `pyswarm node rm NODE`, copy the "
     "directories that the service binds to another node, and run `pyswarm stack deploy` again. If your file sets the "
     "constraint, change it."
 )
@@ -770,7 +770,7 @@ def _image_advice(fields: Fields) -> str:
         return "The registry is unreachable or busy. If that lasts, check its name and the node's connection to it."
     return (
         "Check the image name and tag. To use your own image, add `build:` to the Compose file "
-        "or run `pyswarm image build`."
+        "or run `pyswarm image build DIR`."
     )
 
 
@@ -838,7 +838,7 @@ def _challenge_advice(fields: Fields) -> str:
     if fields["type"] == "caa":
         return "Allow this CA in the domain's CAA records."
     if fields["challenge"] == "dns-01":
-        return "Check that the TXT record gets published, or raise `pyswarm domain acme --dns-wait`."
+        return "Check that the TXT record gets published, or raise `pyswarm domain acme --dns-wait TIME`."
     if fields["type"] == "dns":
         return "Check the domain's DNS records and name servers."
     return "Check that the CA can reach port 80 at every address of the domain."
@@ -914,7 +914,7 @@ ADVICE: Mapping[str, Template] = {
     Code.DOMAIN_RESOLVES_ELSEWHERE: "Point {host} at the nodes. If {address} is your CDN, load balancer or router, "
     "check that it forwards ports 80 and 443 to them.",
     Code.UI_UNREACHABLE: "Open port {port}/tcp on {node} to all nodes, and check that its manager runs.",
-    Code.UI_KEY_ON_WORKERS: "Choose a name that it does not cover, with `pyswarm swarm update --ui-domain`.",
+    Code.UI_KEY_ON_WORKERS: "Choose a name that it does not cover, with `pyswarm swarm update --ui-domain HOST`.",
     Code.CHALLENGE_FAILED: _challenge_advice,
     Code.WILDCARD_NEEDS_DNS: "Connect its zone with `pyswarm domain dns`, set a command with `pyswarm domain acme "
     "--dns-command PATH`, or use your own certificate.",
@@ -944,7 +944,7 @@ ADVICE: Mapping[str, Template] = {
     Code.DNS_BLOCKED: "Remove it at the DNS provider. To keep the name working meanwhile, replace it there with an A "
     "record, and then run `pyswarm domain dns --take-over '{name}'`.",
     Code.DNS_DELEGATED: "Add the records there. If the same provider has that zone, add it to "
-    "`pyswarm domain dns --zone`.",
+    "`pyswarm domain dns --zone ZONE`.",
     Code.DNS_NAME_IN_USE: "Give that server a name of its own, and point those records at it. Then run "
     "`pyswarm domain dns --take-over '{name}'`.",
     Code.DNS_CHALLENGE_DELEGATED: "pyswarm does not follow it. Remove it if no other program needs it, or use "
@@ -968,15 +968,15 @@ ADVICE: Mapping[str, Template] = {
     Code.TUNNEL_NO_RELAY: "Allow UDP port {port} in the firewalls of the managers and of their providers.",
     Code.TUNNEL_LARGE_PACKETS_LOST: "Check the MTU of the links between the nodes.",
     Code.VXLAN_BLOCKED: "Allow UDP port {port} in both directions, in the firewalls of both nodes and of their "
-    "providers. If `pyswarm node inspect --pretty` shows an address that the other node cannot reach, leave and join "
-    "again with `--data-path-addr`.",
+    "providers. If `pyswarm node inspect --pretty NODE` shows an address that the other node cannot reach, leave and "
+    "join again with `--data-path-addr`.",
     Code.VXLAN_BEHIND_NAT: "Use WireGuard, which can: `pyswarm swarm update --data-path-encryption always`.",
     Code.OOM_KILLED: _MORE_MEMORY,
     Code.NODE_OUT_OF_MEMORY: _LESS_ON_NODE,
     Code.JOB_WITHOUT_REPLICAS: "Set `replicas` to 1: a scheduled job has tasks only during its runs. "
     "To suspend it, use `pyswarm service pause {name}`.",
     Code.JOB_WITHOUT_NODE: "Compare its placement constraints, platform and reservations with `pyswarm node ls` "
-    "and `pyswarm node inspect`.",
+    "and `pyswarm node inspect NODE`.",
     Code.JOB_WITHOUT_DEPENDENCY: "Deploy {service}, or remove it from `depends_on`.",
     Code.RUN_AWAITS_NODE: _RUN_IF_OFF,
     Code.RUN_MAY_OVERLAP: "Bring {node} back. If it is gone permanently, run `pyswarm node rm {node}`.",

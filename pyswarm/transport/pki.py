@@ -628,9 +628,9 @@ def check_trust(token: JoinToken, trust: bytes | str) -> None:
     """Check that the CA which a manager presented matches the token. Raises PermissionDenied."""
     if not hmac.compare_digest(ca_digest(trust), token.digest):
         raise PermissionDenied(
-            t"the manager's CA is not the one that the join token names: the address is wrong, the token "
-            t"predates a CA rotation (get a new one with `pyswarm swarm join-token`), or the connection is "
-            t"being intercepted"
+            "the manager's CA is not the one that the join token names: the address is wrong, the token "
+            "predates a CA rotation (get a new one with `pyswarm swarm join-token`), or the connection is "
+            "being intercepted"
         )
 
 

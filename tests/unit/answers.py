@@ -59,3 +59,9 @@ def ask(swarm, line):
     """Run a command line of a `CliManager` with `--format json`, and return its checked document."""
     path, json_line = with_json(line)
     return read_answer(path, swarm(*json_line.split(), code=None))
+
+
+def take_step(swarm, answer, start):
+    """Run the one next step of an answer that begins with these words, and return its document."""
+    (line,) = (line for step in answer["next"] if (line := " ".join(step["command"][1:])).startswith(start))
+    return ask(swarm, line)

@@ -90,8 +90,8 @@ def ship_request(view: View, volume: Volume, server: Server, unseal: Unseal, new
     major = server.files.version.partition(".")[0]
     if major.isdecimal() and int(major) < OLDEST_VERSION:
         raise Invalid(
-            t"PostgreSQL {server.files.version} cannot limit the log that it keeps, which could fill the disk: "
-            t"upgrade it to {OLDEST_VERSION} or later with `pyswarm database upgrade`"
+            f"PostgreSQL {server.files.version} cannot limit the log that it keeps, which could fill the disk: "
+            f"upgrade it to {OLDEST_VERSION} or later with `pyswarm database upgrade`"
         )
     request = ShipLog(
         name=volume.spec.name,

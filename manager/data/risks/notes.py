@@ -11,7 +11,6 @@ from manager.mounts.backup_series import destination_of
 from manager.mounts.volume_affinity import is_unbound, spread_out, waiting_for_volume, writers
 from manager.scheduler.filters import node_reason
 from pyswarm.identity.mentions import mention
-from pyswarm.next_steps import advised
 from pyswarm.objects import Node, Reason, Service, Volume
 from pyswarm.rules.bundles.names import FILE_LABEL
 from pyswarm.rules.volumes.backup_rules import exclusion
@@ -114,9 +113,9 @@ def _protection_notes(view: View, volume: Volume, group: Sequence[Volume]) -> It
     spec = volume.spec
     if not _is_protected(volume):
         if (spec.before or spec.after) and not destination_of(view, volume):
-            text = advised(
-                t"{describe_volume(volume)}: `before` and `after` are meant for copies and backups, and it has "
-                t"neither: set `copies: 2`, or run `pyswarm backup --to`"
+            text = (
+                f"{describe_volume(volume)}: `before` and `after` are meant for copies and backups, and it has "
+                "neither: set `copies: 2`, or run `pyswarm backup --to`"
             )
             yield lasting_note(NoteCode.VOLUME_HOOKS_UNUSED, text, volume=spec.name)
         return

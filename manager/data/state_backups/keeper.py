@@ -228,7 +228,7 @@ class BackupKeeper:
     async def send_now(self, cluster: Cluster) -> None:
         """Send the state at a user's request. Raises Conflict if the cluster has no destination."""
         if (target := _destination_of(cluster)) is None:
-            raise Conflict(t"the cluster has no backup destination: set one with `pyswarm backup --to`")
+            raise Conflict("the cluster has no backup destination: set one with `pyswarm backup --to`")
         try:
             async with self._sending:
                 await self.send(target, requested=True)

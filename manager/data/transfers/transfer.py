@@ -74,7 +74,7 @@ def data_repository(view: View, unseal: Callable[[bytes], bytes]) -> Repository:
     state = view.settings.backup
     secret = view.by_name(Secret, state.secret) if state is not None and state.to else None
     if state is None or secret is None:
-        raise Invalid(t"the cluster has no backup destination: set one with `pyswarm backup --to`")
+        raise Invalid("the cluster has no backup destination: set one with `pyswarm backup --to`")
     text = secret_file.decode(unseal(secret.spec.data))
     return Repository(to=data_location(state.to), secret=data_secret(text))
 
@@ -118,8 +118,8 @@ def _own_secret(view: View, volume: Volume, backup: BackupSpec, unseal: Callable
     text = secret_file.decode(unseal(secret.spec.data))
     if has_stack_label(secret.spec.labels) and (name := non_credential_variable(text)):
         raise Invalid(
-            t"the variable {name} is not allowed in a backup secret that belongs to a stack, because the "
-            t"stack's operators can change that secret: use a secret made with `pyswarm secret create`"
+            f"the variable {name} is not allowed in a backup secret that belongs to a stack, because the "
+            "stack's operators can change that secret: use a secret made with `pyswarm secret create`"
         )
     return secret_file.without_exports(text)
 

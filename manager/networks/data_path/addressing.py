@@ -85,7 +85,7 @@ def _free_number(view: View) -> int:
     for number in range(1, MAX_NODE_NUMBER + 1):
         if number not in taken:
             return number
-    raise Conflict(t"a cluster has at most {MAX_NODE_NUMBER} nodes: remove some with `pyswarm node rm`")
+    raise Conflict(f"a cluster has at most {MAX_NODE_NUMBER} nodes: remove some with `pyswarm node rm`")
 
 
 def probe_address(node: Node) -> str:

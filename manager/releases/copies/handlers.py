@@ -128,7 +128,7 @@ class CopyService:
         self._authorize(tx.view, peer, stack, "keep")
         copy = _find_copy(tx.view, stack, tx.view.stack(stack).owner)
         if copy.is_rehearsal and not request.is_rehearsal:
-            raise Invalid(t"{stack} ends with its rehearsal: for a copy that lasts, use `pyswarm stack copy`")
+            raise Invalid(f"{stack} ends with its rehearsal: for a copy that lasts, use `pyswarm stack copy`")
         lifetime = tx.now - copy.created_at + LEASE if copy.is_rehearsal else 0.0
         previews.put(tx, replace(copy, lifetime=lifetime))
         return CopyPlan(code=RestoredCode(stack=copy.of))

@@ -145,8 +145,8 @@ def credentials(view: View, factory: ObjectFactory, source: GitSource, now: floa
         access.authorize_stack(view, DeployRequest(stack=stack))
     except PermissionDenied:
         raise PermissionDenied(
-            t"{source.author}, who connected the repository, may no longer deploy stack {stack}: as a user who may "
-            t"deploy the stack, reconnect the repository with `pyswarm stack deploy --git`"
+            f"{source.author}, who connected the repository, may no longer deploy stack {stack}: as a user who may "
+            "deploy the stack, reconnect the repository with `pyswarm stack deploy --git`"
         ) from None
     if not name:
         return b""

@@ -56,7 +56,7 @@ class PointFiles:
     async def put_back(self, path: str) -> tuple[int, Volume | None]:
         """Copy a file or directory into the volume. Returns the number of changes, and the overwritten files."""
         if self.history.volume is None or self.history.is_removed:
-            raise NotFound(t"the volume was removed: restore it whole, or use `pyswarm volume extract`")
+            raise NotFound("the volume was removed: restore it whole, or use `pyswarm volume extract`")
         size = sum([file["size"] async for file in self.list(path)])
         request = ask.PutBackFiles(name=self.history.volume.spec.name, path=self.stored(path), size=size)
         if holder := self._holder:  # it need not be the volume's node

@@ -141,7 +141,7 @@ def test_a_project_whose_volume_was_restored_elsewhere_is_told_how_to_follow(swa
     swarm("service", "update", "-d", "--force", "blog_web")
     why = swarm.wait_for(lambda view: next((t.status.reason for t in view.tasks() if fits_nowhere(t)), None))
     assert why.code == Code.WAITING_FOR_VOLUME_NODE
-    assert "remove it with `pyswarm node rm`" in advice(why)
+    assert "remove it with `pyswarm node rm NODE`" in advice(why)
 
 
 def test_an_inherited_volume_is_no_longer_anonymous_on_its_node(tmp_path):
@@ -170,4 +170,4 @@ def test_a_backup_lacks_written_anonymous_volumes_until_they_are_recorded_or_opt
 
 def test_a_service_that_is_tied_to_a_lost_node_is_told_how_to_move():
     refusals = reason(Code.NODE_DOWN), reason(Code.CONSTRAINT_UNMET, constraint=f"node.id=={NODE1}")
-    assert "remove it with `pyswarm node rm`, copy the directories" in advice(*refusals)
+    assert "remove it with `pyswarm node rm NODE`, copy the directories" in advice(*refusals)

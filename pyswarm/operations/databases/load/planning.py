@@ -115,8 +115,8 @@ def _require_one_place(target: Target) -> None:
     name, container = target.database.name, target.database.service.spec.task.container
     if target.database.files.engine == engines.MONGODB.name and names_replica_set(container):
         raise Invalid(
-            t"cannot load into {name}: new files would lack its replica set's configuration. Use `mongorestore` "
-            t"through `pyswarm exec -i`"
+            f"cannot load into {name}: new files would lack its replica set's configuration. Use `mongorestore` "
+            "through `pyswarm exec -i`"
         )
     parts = [mount.target for mount in container.mounts if _is_data_within(mount, target)]
     parts += [
@@ -124,8 +124,8 @@ def _require_one_place(target: Target) -> None:
     ]
     if parts := list(filter(None, parts)):
         raise Invalid(
-            t"cannot load into {name}: {parts[0]} is mounted or stored apart from its other files. Use the engine's "
-            t"own client through `pyswarm exec -i`"
+            f"cannot load into {name}: {parts[0]} is mounted or stored apart from its other files. Use the engine's "
+            "own client through `pyswarm exec -i`"
         )
 
 

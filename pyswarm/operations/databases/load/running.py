@@ -72,7 +72,7 @@ async def check_kept(client: Client, target: Target, name: str) -> Volume:
         raise Invalid(f"volume {name} has no files that a load into {target.database.name} has kept")
     if volume.node_id != target.node_id:
         raise Invalid(
-            t"volume {name} is not on the node of {target.database.name}: see `pyswarm volume move`"
+            f"volume {name} is not on the node of {target.database.name}: see `pyswarm volume move`"
         )
     return volume
 

@@ -64,8 +64,8 @@ def check_fit(dump: DumpHeader, server: DumpHeader, service: str) -> None:
         raise Invalid(f"{problem}: a dump loads only into the same version or a later one")
     if made and runs and made != runs and dump.engine == engines.MONGODB.name:
         raise Invalid(
-            t"{problem}, and MongoDB warns that a load into another version may corrupt the data: load it into "
-            t"its own version, and then run `pyswarm database upgrade`"
+            f"{problem}, and MongoDB warns that a load into another version may corrupt the data: load it into "
+            "its own version, and then run `pyswarm database upgrade`"
         )
 
 
@@ -83,6 +83,6 @@ def check_image(directory: str, service: str) -> None:
     for path, vendor in _OTHER_IMAGES.items():
         if is_within(directory, path):
             raise Invalid(
-                t"cannot load into {service}: it needs an image that starts like the official one, and {vendor}'s "
-                t"does not. Use the engine's own client through `pyswarm exec -i`"
+                f"cannot load into {service}: it needs an image that starts like the official one, and {vendor}'s "
+                "does not. Use the engine's own client through `pyswarm exec -i`"
             )

@@ -77,6 +77,6 @@ class EndEdit:
         if self._end_name in names:
             return names.index(self._end_name)
         raise Invalid(
-            t"this version would take all rows of a system-versioned table for history: load the dump into its own "
-            t"version, and then run `pyswarm database upgrade`"
+            "this version would take all rows of a system-versioned table for history: load the dump into its own "
+            "version, and then run `pyswarm database upgrade`"
         )

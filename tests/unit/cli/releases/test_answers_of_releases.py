@@ -1,0 +1,90 @@
+"""What a program learns from the JSON and the exit code of a release, and that the next steps work as given."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from tests.unit.answers import ask, read_answer, take_step
+from tests.unit.stack_releases import history, running, service, write
+
+
+@pytest.fixture
+def swarm(tmp_path):
+    with running(tmp_path / "run") as swarm:
+        yield swarm
+
+
+@pytest.fixture
+def shop(swarm, project):
+    write(project, {"web": service()}, name="shop")
+    answer = ask(swarm, "deploy")
+    assert (answer["outcome"], answer["revision"], answer["state"]) == ("succeeded", 1, "healthy")
+    assert answer["next"] == []
+    return swarm
+
+
+def test_a_failed_release_gives_its_cause_and_a_way_back(shop, project):
+    write(project, {"web": service(2, environment=["CRASH=1"])}, name="shop")
+    answer = ask(shop, "deploy")
+    assert (answer["outcome"], answer["code"]) == ("failed", "not-converged")
+    assert (answer["revision"], answer["state"], answer["rolled_back_by"]) == (2, "failed", None)
+    assert "exited with code 3" in answer["cause"]
+
+    diagnosis = ask(shop, "why shop")
+    assert diagnosis["code"] == "unhealthy" and diagnosis["diagnoses"][0]["about"] == "shop_web"
+    assert ["pyswarm", "logs", "shop_web"] in [step["command"] for step in ask(shop, "status shop")["next"]]
+
+    assert take_step(shop, answer, "stack rollback")["revision"] == 3
+    assert history(shop)[-1].restores == 1
+    assert ask(shop, "why shop")["outcome"] == "succeeded"
+
+
+def test_an_atomic_release_names_its_rollback(shop, project):
+    write(project, {"web": service(2, environment=["CRASH=1"])}, name="shop")
+    assert ask(shop, "deploy --atomic")["rolled_back_by"] == 3
+
+
+@pytest.mark.parametrize("line", ["deploy", "deploy --dry-run"])
+def test_a_refusal_names_its_risk_and_the_command_for_a_person(swarm, project, line):
+    write(project, {"web": service()}, name="shop")
+    ask(swarm, "deploy")
+    (project / "compose.override.yml").write_text("services: {web: {environment: [DEBUG=1]}}")
+    answer = ask(swarm, line)
+    ((name, refuses),) = {(risk["name"], risk["refuses"]) for risk in answer["risks"]}
+    assert (answer["outcome"], refuses, len(history(swarm))) == ("needs-person", True, 1)
+    assert answer["next"][-1] == {
+        "command": ["pyswarm", "deploy", "--accept", name, *line.split()[1:]],
+        "needs_person": True,
+    }
+    swarm(*answer["next"][-1]["command"][1:], "-d")
+    assert len(history(swarm)) == (1 if "--dry-run" in line else 2)
+
+
+def test_an_error_of_the_leader_keeps_its_next_step(shop):
+    answer = ask(shop, "stack env unset shop TYPO")
+    assert answer["outcome"] == "not-found"
+    assert take_step(shop, answer, "stack env ls")["items"] == []
+
+
+def test_a_plan_tells_whether_there_are_changes(shop, project):
+    assert not ask(shop, "stack plan --detailed-exitcode")["has_changes"]
+    write(project, {"web": service(2)}, name="shop")
+    result = shop("stack", "plan", "--detailed-exitcode", "--format=json", code=3)
+    assert read_answer("stack plan", result)["counts"]["update"] == 1
+
+
+def test_dockers_commands_keep_dockers_exit_code(swarm):
+    for line in "service logs web", "service inspect web", "service rm web":
+        result = swarm(*line.split(), code=None)
+        assert result.exit_code == 1 and "outcome" not in result.stdout
+    swarm("logs", "web", code=6)
+    assert ask(swarm, "service logs web")["outcome"] == "not-found"
+
+
+def test_json_asks_no_question_even_at_a_terminal(shop, project, monkeypatch):
+    terminal = SimpleNamespace(isatty=lambda: True)
+    for module in "cli.reply", "cli.consent":
+        monkeypatch.setattr(f"{module}.sys", SimpleNamespace(stdin=terminal, stderr=terminal))
+    (project / "compose.override.yml").write_text("services: {web: {environment: [DEBUG=1]}}")
+    assert "Cancel" in shop("deploy", input="n\n", code=130).stderr
+    assert ask(shop, "deploy")["outcome"] == "needs-person"
