@@ -359,10 +359,10 @@ def warn(text: str | Template) -> None:
     click.echo(line, err=True)
 
 
-def show_warning(text: str | Template) -> None:
+def show_warning(text: str | Template, label: str = "warning: ") -> None:
     warning = advised(text)
     current_reply().warnings.append(warning)
-    warn("warning: " + warning)
+    warn(label + warning)
 
 
 def is_terminal() -> bool:

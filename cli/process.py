@@ -16,6 +16,8 @@ _LAZY_PACKAGES = sys.stdlib_module_names | {
 """Other libraries import eagerly, because they may rely on the side effects of an import."""
 _OUTLIVE_UPGRADES = frozenset({"upgrade", "ui", "port-forward"})
 """Commands that go on while pyswarm's files are replaced, after which an import would load another version."""
+_RENDERERS = frozenset({"cli.output.answers", "cli.output.errors"})
+"""The modules that show a command's result or error. For those commands, even their `lazy` imports load at once."""
 
 
 def run_and_exit(command: Callable[[Sequence[str]], int], args: Sequence[str]) -> NoReturn:
@@ -23,6 +25,8 @@ def run_and_exit(command: Callable[[Sequence[str]], int], args: Sequence[str]) -
     gc.set_threshold(120_000)  # a deploy's imports create nearly this many objects, and no garbage
     if _OUTLIVE_UPGRADES.isdisjoint(args):  # an argument of the same name costs only time
         import_lazily()
+    else:
+        sys.set_lazy_imports_filter(lambda importer, *_: importer not in _RENDERERS)
     code: int | None = None
 
     @atexit.register  # first, so that it runs after the handlers that the command registers

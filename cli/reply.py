@@ -30,3 +30,8 @@ def wants_json() -> bool:
 def can_ask() -> bool:
     """Return whether a person is there to answer a question."""
     return sys.stdin.isatty() and not wants_json()
+
+
+def child_output() -> int | None:
+    """Return the `stdout` for a subprocess whose output the user sees. With JSON, that is standard error."""
+    return 2 if wants_json() else None

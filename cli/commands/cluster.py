@@ -8,15 +8,17 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, TypedDict
 lazy import asyncio
 lazy from ipaddress import IPv4Network, IPv6Network
 
 import click
 
-from cli.app import SOCKET_NAME, App, connected, current_app, inspect_format_option, warn
+from cli.app import SOCKET_NAME, App, connected, current_app, inspect_format_option, show_warning, warn
 from cli.lazy import GoCommand, option_set
 from cli.output.address_pools import pool_hint
+from cli.output.answers import OwnCommand
+from cli.output.results import Result
 from cli.output.table import executed, inspected, parsed
 from cli.parsing import text_input, values
 from cli.parsing.external_ca import external_ca_option, external_cas
@@ -58,6 +60,33 @@ If pyswarm is not installed on that machine yet, install it first:
 
     {install_command}
 """
+
+
+class Invitation(TypedDict):
+    token: str
+    address: str
+    join_command: str
+    """The command line to run on the new machine."""
+
+
+class Initialized(Invitation):
+    node_id: str
+    unlock_key: str | None
+
+
+class Member(TypedDict):
+    node_id: str
+    role: str
+    address: str
+
+
+class Started(TypedDict):
+    node_id: str
+    locked: bool
+
+
+def _invite(token: str, address: str) -> Invitation:
+    return Invitation(token=token, address=address, join_command=join_command(token, address))
 
 
 def join_hint(role: str, token: str, address: str) -> str:
@@ -209,7 +238,7 @@ def manager_ports(flags: Mapping[str, Any]) -> list[int]:
     return [join, flags["api_port"], flags["etcd_client_port"], flags["etcd_peer_port"]]
 
 
-@click.command(cls=GoCommand)
+@click.command(cls=OwnCommand)
 @click.argument("server", default="", metavar="[ssh://[USER@]HOST[:PORT]]")
 @click.option(
     "--context-name", default="", help="With ssh://: name of the new context (default: the host's name)."
@@ -223,7 +252,7 @@ def init(
     open_firewall: Sequence[IPv4Network | IPv6Network],
     sudo_password_stdin: bool,
     **flags: Any,
-) -> None:
+) -> Result[Initialized] | Result[provisioning.InitializedServer]:
     """Create a cluster with this machine, or a server, as its first manager.
 
     With an ssh:// address, the server is checked, this machine's version of pyswarm is installed on it, and a
@@ -237,8 +266,7 @@ def init(
             raise click.UsageError(
                 "--context-name, --open-firewall and --sudo-password-stdin need an ssh:// address"
             )
-        _init_here(**flags)
-        return
+        return _init_here(**flags)
     login = address.parse(server)
     if flags["run"]:
         login = replace(login, path=f"{flags['run'].rstrip('/')}/{SOCKET_NAME}")
@@ -249,7 +277,7 @@ def init(
         ask_password=partial(sudo_password, sudo_password_stdin),
         state_dir=flags["state"],
     )
-    provisioning.init(
+    return provisioning.init(
         app, address.parse(str(login)), request, context=context_name, data_path_port=flags["data_path_port"]
     )
 
@@ -266,7 +294,7 @@ def _init_here(
     etcd_peer_port: int,
     join_port: int,
     **flags: Any,  # passed to InitOptions unchanged
-) -> None:
+) -> Result[Initialized]:
     app = current_app()
     options = initializing.InitOptions(
         raft=RaftSettings(snapshot_interval=snapshot_interval, keep_old_snapshots=max_snapshots),
@@ -279,31 +307,36 @@ def _init_here(
     )
     settings = given_flags(without=("force_new_cluster", "advertise_addr", "state", "run"))
     result = init_machine(options, settings)
-    click.echo(f"Swarm initialized: current node ({result.node_id}) is now a manager.\n")
     if result.root_replaced:
-        warn(
+        show_warning(
             "The root CA was no longer usable and has been replaced. Run 'pyswarm leave --force' on every "
-            "other node and join it again."
+            "other node and join it again.",
+            label="",
         )
-    click.echo(join_hint("worker", result.worker_token, result.address))
-    click.echo(
-        "To add a manager to this swarm, run 'pyswarm join-token manager' and follow the instructions.\n"
-    )
-    click.echo(pool_hint(result.address_pools))
-    # After Docker's lines, because scripts find the join command by its position.
-    click.echo("\nTo install and add a server in one step: pyswarm node add ssh://USER@HOST")
+    message = f"Swarm initialized: current node ({result.node_id}) is now a manager."
+    lines = [
+        f"{message}\n",
+        join_hint("worker", result.worker_token, result.address),
+        "To add a manager to this swarm, run 'pyswarm join-token manager' and follow the instructions.\n",
+        pool_hint(result.address_pools),
+        # After Docker's lines, because scripts find the join command by its position.
+        "\nTo install and add a server in one step: pyswarm node add ssh://USER@HOST",
+    ]
     if result.unlock_key:
-        click.echo(UNLOCK_HINT.format(key=result.unlock_key))
+        lines.append(UNLOCK_HINT.format(key=result.unlock_key))
+    invitation = _invite(result.worker_token, result.address)
+    data = Initialized(**invitation, node_id=result.node_id, unlock_key=result.unlock_key or None)
+    return Result(message, data, "\n".join(lines) + "\n")
 
 
-@click.command(cls=GoCommand)
+@click.command(cls=OwnCommand)
 @click.option(
     "--restart",
     is_flag=True,
     help="Stop running daemons first, for example to load a new version. Containers keep running.",
 )
 @on_selected_machine
-def start(restart: bool) -> None:
+def start(restart: bool) -> Result[Started]:
     """Start this node's daemons if they are not running, for example after a reboot without systemd."""
     app = current_app()
     config = nodeconfig.load(app.state_dir)
@@ -313,7 +346,8 @@ def start(restart: bool) -> None:
     daemons.start(config)
     daemons.wait_up(config)
     locked = nodeconfig.locked(config)
-    click.echo(f"Node {config.node_id} is up" + (", but locked: run `pyswarm unlock`." if locked else "."))
+    message = f"Node {config.node_id} is up" + (", but locked: run `pyswarm unlock`." if locked else ".")
+    return Result(message, Started(node_id=config.node_id, locked=locked))
 
 
 join_options = option_set(
@@ -328,7 +362,7 @@ join_options = option_set(
 """The flags of `join` that `node add` also accepts and passes to `join` on the new node."""
 
 
-@click.command(cls=GoCommand)
+@click.command(cls=OwnCommand, takes_values=("token",))
 @click.argument("remote", metavar="HOST:PORT")
 @click.option(
     "--token", required=True, help="Token for entry into the swarm; - reads it from standard input."
@@ -340,7 +374,7 @@ def join(
     etcd_peer_port: int,
     join_port: int,
     **flags: Any,  # passed to JoinOptions unchanged
-) -> None:
+) -> Result[Member]:
     """Join a cluster as a worker or a manager, depending on the token.
 
     The exit code is 1 if the node has joined, but its encrypted paths to most other nodes are down."""
@@ -359,18 +393,17 @@ def join(
         **flags,
     )
     config = joining.join(options)
-    click.echo(f"This node ({config.node_id}) joined a swarm as a {config.role}.")
+    message = f"This node ({config.node_id}) joined a swarm as a {config.role}."
+    member = Member(node_id=config.node_id, role=config.role, address=config.advertise_addr)
     warn_of_listeners(config.role, flags)
     if os.environ.get("PYSWARM_NO_PATHS"):
-        return  # `node add` checks them itself, once all its nodes have joined
+        return Result(message, member)  # `node add` checks them itself, once all its nodes have joined
     paths = asyncio.run(tunnels.own_paths(config))
-    for line in paths["lines"]:
-        click.echo(line, err=True)
-    if paths["cut_off"]:
-        raise tunnels.cut_off_error("this node")
+    error = tunnels.cut_off_error("this node") if paths["cut_off"] else None
+    return Result(message, member, notes=paths["lines"], error=error)
 
 
-@click.command(cls=GoCommand)
+@click.command(cls=OwnCommand)
 @click.option("-f", "--force", is_flag=True, help="Force this node to leave the swarm, ignoring warnings.")
 @click.option("--purge", is_flag=True, help="Also delete this node's volumes, images and automatic backups.")
 @click.option(
@@ -380,7 +413,7 @@ def join(
     "that is drained or whose volumes are moving.",
 )
 @on_selected_machine
-def leave(force: bool, purge: bool, abandon_volumes: bool) -> None:
+def leave(force: bool, purge: bool, abandon_volumes: bool) -> Result:
     """Leave the cluster. This stops the node's containers and deletes its cluster state.
 
     Waits while volumes that services need are moving off the node, and refuses if it has the only copy of one.
@@ -391,34 +424,34 @@ def leave(force: bool, purge: bool, abandon_volumes: bool) -> None:
     announce, confirm = partial(confirm_loss, force=force), partial(confirm_loss, force=False)
     leave_node = partial(leaving.leave, app.state_dir, app.run_dir, announce=announce, confirm=confirm)
     for warning in leave_node(force=force, purge=purge, abandon=abandon_volumes):
-        warn(warning)
-    click.echo("Node left the swarm.")
+        show_warning(warning, label="")
+    return Result("Node left the swarm.")
 
 
-@click.command(cls=GoCommand)
+@click.command(cls=OwnCommand)
 @click.argument("role", type=click.Choice(("worker", "manager")))
 @click.option("-q", "--quiet", is_flag=True, help="Only display token.")
 @click.option("--rotate", is_flag=True, help="Rotate join token.")
 @connected
-async def join_token(client: Client, role: str, quiet: bool, rotate: bool) -> None:
+async def join_token(client: Client, role: str, quiet: bool, rotate: bool) -> Result[Invitation]:
     """Show or rotate the token for joining the cluster as a worker or a manager."""
     request = RotateRequest(
         worker_token=rotate and role == "worker", manager_token=rotate and role == "manager"
     )
     tokens = await client.join_tokens(request)
     token = tokens.worker if role == "worker" else tokens.manager
-    if quiet:
-        click.echo(token)
-        return
-    if rotate:
-        click.echo(f"Successfully rotated {role} join token.\n")
     address = tokens.addresses[0] if tokens.addresses else "HOST:2377"
     statuses = ((node, node.manager_status) for node in await client.managers())
     outside = [nat_addresses(node) for node, status in statuses if status and status.addr == address]
     public = next((hostport.with_host(address, hosts[0]) for hosts in outside if hosts), address)
-    click.echo(join_hint(role, token, public))
+    message = f"Successfully rotated {role} join token." if rotate else ""
+    lines = [f"{message}\n"] if rotate else []
+    lines.append(join_hint(role, token, public))
     if public != address:
-        click.echo(f"In the manager's private network, use the address {hostport.host_of(address)} instead.")
+        lines.append(
+            f"In the manager's private network, use the address {hostport.host_of(address)} instead."
+        )
+    return Result(message, _invite(token, public), token if quiet else "\n".join(lines) + "\n")
 
 
 # ------------------------------------------------------------------------------------------- info, version

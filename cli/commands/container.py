@@ -7,6 +7,7 @@ refused, with a pointer to the equivalent service command.
 import asyncio
 import shlex
 from collections.abc import Mapping, Sequence
+from typing import TypedDict
 
 import click
 
@@ -150,9 +151,21 @@ async def top(client: Client, name: str, options: tuple[str, ...]) -> None:
     click.echo(await processes(client, await running_task(client, name), shlex.join(options)))
 
 
+class Processes(TypedDict):
+    titles: list[str]
+    rows: list[list[str]]
+
+
 async def processes(client: Client, task: Task, options: str = "") -> str:
     """Return a container's processes as a table."""
-    found = await node_client.ask(client, Top(task=task.id, args=options or "-ef"), node=task.node_id)
+    return format_processes(await fetch_processes(client, task, options))
+
+
+async def fetch_processes(client: Client, task: Task, options: str) -> Processes:
+    return await node_client.ask(client, Top(task=task.id, args=options or "-ef"), node=task.node_id)
+
+
+def format_processes(found: Processes) -> str:
     rows: list[list[str]] = [found["titles"], *found["rows"]]
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
     lines = ("   ".join(map(str.ljust, row, widths, strict=True)).rstrip() for row in rows)

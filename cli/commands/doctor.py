@@ -4,23 +4,26 @@ import asyncio
 import contextlib
 import socket
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Any
+from typing import Any, Literal, TypedDict
 
 import click
 
 from cli.app import App, current_app, warn
 from cli.backups import status as backup_status
 from cli.completers import complete
-from cli.lazy import GoCommand
 from cli.machine import doctor_fix, tunnels
+from cli.output.answers import OwnCommand
 from cli.output.peer_paths import overview
+from cli.output.results import Result, Unhealthy
 from cli.output.wrap import paragraph
+from cli.reply import current_reply
 from node_admin import privileges
 from pyswarm.api.node_commands import DescribeProgram, Examine, Way
 from pyswarm.diagnosis import channels
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.host import interpreter
 from pyswarm.host.tested_versions import UNTESTED
+from pyswarm.next_steps import advised
 from pyswarm.objects import Cluster, Finding, Node, NodeState
 from pyswarm.operations.backups.fetch_protection import fetch_protection
 from pyswarm.plumbing import hostport
@@ -44,7 +47,22 @@ MANAGER_TIMEOUT = 3.0
 """Seconds for which a check of this machine waits for its manager to report on the backups."""
 
 
-@click.command(cls=GoCommand)
+class Check(TypedDict):
+    """A problem or, with the status `ok`, a subject without any."""
+
+    subject: str
+    """A node's name, or a part of the cluster such as `domains`."""
+    status: Literal["ok", "problem", "severe"]
+    check: str | None
+    message: str | None
+    remedy: str | None
+
+
+class Diagnosis(TypedDict):
+    checks: Sequence[Check]
+
+
+@click.command(cls=OwnCommand)
 @click.argument("names", nargs=-1, metavar="[NODE]...", shell_complete=complete("node"))
 @click.option(
     "-a",
@@ -54,7 +72,7 @@ MANAGER_TIMEOUT = 3.0
     help="Check all nodes, the network between them, domains and notification channels.",
 )
 @click.option("--fix", is_flag=True, help="First fix what can be fixed safely.")
-def doctor(names: tuple[str, ...], everywhere: bool, fix: bool) -> int:
+def doctor(names: tuple[str, ...], everywhere: bool, fix: bool) -> Result[Diagnosis]:
     """Check this machine or the cluster's nodes for problems.
 
     Checks the kernel, cgroups, required programs, disk, memory, clock, certificate, DNS, etcd, quorum, backups, and the
@@ -81,15 +99,31 @@ def doctor(names: tuple[str, ...], everywhere: bool, fix: bool) -> int:
         reported = {finding.text for findings in report.values() for finding in findings}
         if problems := [each for each in backup_status.findings(backups) if each.text not in reported]:
             report = {**report, "backups": problems}
-    click.echo("\n".join(format_report(report)))
+    notes: list[str] = []
     if not app.has_cluster and (missing := privileges.missing_privilege()):
         # Not a finding, which would set the exit code: a client needs no privileges.
-        warn(
-            paragraph(
-                f"note: this user cannot run a node here: {missing}. {privileges.ALTERNATIVES}", "", "  "
+        note = f"note: this user cannot run a node here: {missing}. {privileges.ALTERNATIVES}"
+        notes.append(paragraph(note, "", "  "))
+    remedies = [finding.remedy for findings in report.values() for finding in findings]
+    return Result(
+        f"Found {_problems(len(remedies))}.",
+        Diagnosis(checks=list(_list_checks(report))),
+        "\n".join(format_report(report)),
+        notes=notes,
+        advice=remedies,
+        error=Unhealthy() if any(report.values()) else None,
+    )
+
+
+def _list_checks(report: Report) -> Iterable[Check]:
+    for subject, findings in report.items():
+        if not findings:
+            yield Check(subject=subject, status="ok", check=None, message=None, remedy=None)
+        for finding in findings:
+            status, remedy = "severe" if finding.severe else "problem", finding.remedy or None
+            yield Check(
+                subject=subject, status=status, check=finding.check, message=finding.text, remedy=remedy
             )
-        )
-    return int(any(report.values()))
 
 
 def _runtime(name: str, python: str, openssl: str) -> str:
@@ -110,6 +144,7 @@ def _warn_of_untested(report: Report) -> Report:
     for name, findings in report.items():
         for finding in findings:
             if finding.check == UNTESTED:
+                current_reply().warnings.append(f"{name}: {finding.text}")
                 warn(paragraph(f"warning: {name}: {finding.text}", "", "  "))
     return {name: [each for each in findings if each.check != UNTESTED] for name, findings in report.items()}
 
@@ -321,5 +356,5 @@ def cluster_findings(nodes: Sequence[Node]) -> Iterable[Finding]:
         yield Finding(
             check="versions",
             text=f"the nodes have different versions: {', '.join(versions)}",
-            remedy="bring all nodes to the newest one with `pyswarm upgrade`",
+            remedy=advised(t"bring all nodes to the newest one with `pyswarm upgrade`"),
         )

@@ -3,15 +3,20 @@
 import os
 import shlex
 from pathlib import Path
-from typing import Any
+from typing import Annotated, Any, TypedDict
+lazy import subprocess
 
 import click
 
 from cli.app import format_option
-from cli.lazy import GoCommand, LazyGroup
+from cli.lazy import LazyGroup
+from cli.output.answers import OwnCommand, emit
+from cli.output.results import Listing, Ran, Result, conclude_run, listing
 from cli.output.table import Layout, formatted, row
+from cli.reply import child_output, wants_json
 lazy from cli.machine.lab import Lab, Machine, isolation_defaults
 lazy from compose.units import parse_size
+lazy from pyswarm.docker.gotemplate import Row
 
 LAYOUT = Layout(
     columns=("Name", "Role", "Address", "State", "Daemons", "CutOff"),
@@ -48,7 +53,7 @@ def lab() -> None:
     """Run a multi-node test cluster on this machine. Each lab machine is a network namespace with its own files."""
 
 
-@lab.command(cls=GoCommand)
+@lab.command(cls=OwnCommand)
 @_lab_option
 @click.option("--managers", type=click.IntRange(1), default=1, show_default=True, help="Number of managers.")
 @click.option("--workers", type=click.IntRange(0), default=2, show_default=True, help="Number of workers.")
@@ -79,7 +84,7 @@ def up(
     disk: int | None,
     memory: int | None,
     no_join: bool,
-) -> None:
+) -> Annotated[Result[Listing], LAYOUT]:
     """Create the machines and form a cluster."""
     created = Lab.up(
         name=name,
@@ -93,36 +98,38 @@ def up(
         memory=memory,
         join=not no_join,
     )
-    click.echo(_table(created, "", False), nl=False)
     command = shlex.join(created.init_arguments()) if no_join else "node ls"
     lab_flags = [
         *(("--lab", name) if name != "lab" else ()),
         *(("--lab-dir", str(directory)) if directory else ()),
     ]
-    click.echo(f"\nTry: pyswarm lab exec {shlex.join([*lab_flags, 'm1'])} pyswarm {command}")
+    hint = f"Try: pyswarm lab exec {shlex.join([*lab_flags, 'm1'])} pyswarm {command}"
+    rows = _rows(created)
+    return Result(f"Lab {name} is up. {hint}", Listing(items=rows), f"{formatted(rows, LAYOUT)}\n{hint}")
 
 
-@lab.command(cls=GoCommand)
+@lab.command(cls=OwnCommand)
 @_lab_option
-def down(name: str, directory: Path | None) -> None:
+def down(name: str, directory: Path | None) -> Result:
     """Remove the lab with all its processes, namespaces, network interfaces and files."""
     Lab.load(name, directory).down()
+    return Result(f"Removed lab {name}", text="")
 
 
-@lab.command(cls=GoCommand)
+@lab.command(cls=OwnCommand)
 @_lab_option
 @click.option("-q", "--quiet", is_flag=True, help="Only display names.")
 @format_option
-def ls(name: str, directory: Path | None, quiet: bool, format: str) -> None:
+def ls(name: str, directory: Path | None, quiet: bool, format: str) -> Annotated[Result[Listing], LAYOUT]:
     """List the lab's machines."""
-    click.echo(_table(Lab.load(name, directory), format, quiet), nl=False)
+    return listing(_rows(Lab.load(name, directory)), LAYOUT, format, quiet)
 
 
-def _table(found: Lab, format: str, quiet: bool) -> str:
-    return formatted([_row(found, machine) for machine in found.machines], LAYOUT, format, quiet)
+def _rows(found: Lab) -> list[Row]:
+    return [_row(found, machine) for machine in found.machines]
 
 
-def _row(found: Lab, machine: Machine) -> Any:
+def _row(found: Lab, machine: Machine) -> Row:
     daemons = machine.daemons()
     state = "up" if daemons else "bare" if not (machine.state / "node.json").exists() else "dead"
     return row(
@@ -138,61 +145,76 @@ def _row(found: Lab, machine: Machine) -> Any:
 
 
 @lab.command(
-    "exec", cls=GoCommand, context_settings={"ignore_unknown_options": True, "allow_interspersed_args": False}
+    "exec",
+    cls=OwnCommand,
+    takes_values=("command",),
+    context_settings={"ignore_unknown_options": True, "allow_interspersed_args": False},
 )
 @_lab_option
 @click.argument("machine")
 @click.argument("command", nargs=-1, required=True, type=click.UNPROCESSED)
-def exec_command(name: str, directory: Path | None, machine: str, command: tuple[str, ...]) -> None:
+def exec_command(name: str, directory: Path | None, machine: str, command: tuple[str, ...]) -> Result[Ran]:
     """Run a command on a machine, for example `pyswarm lab exec w1 pyswarm leave`."""
     if command[0] == "--" and command[1:]:  # click removes it only before the first argument
         command = command[1:]
     found = Lab.load(name, directory).machine(machine)
-    argv = found.argv(command)
-    os.execvpe(argv[0], argv, found.environment | isolation_defaults(found))
+    argv, environment = found.argv(command), found.environment | isolation_defaults(found)
+    if not wants_json():
+        os.execvpe(argv[0], argv, environment)  # so that signals reach the program
+    code = subprocess.call(argv, env=environment, stdout=child_output())
+    return conclude_run(code if code >= 0 else 128 - code)  # a shell's code for a signal
 
 
-@lab.command(cls=GoCommand)
+@lab.command(cls=OwnCommand)
 @_lab_option
 @click.argument("machine", nargs=-1, required=True)
-def kill(name: str, directory: Path | None, machine: tuple[str, ...]) -> None:
+def kill(name: str, directory: Path | None, machine: tuple[str, ...]) -> Result:
     """Simulate a power cut: disconnect a machine and kill its processes. With `up --disk`, unsynced data is lost."""
     found = Lab.load(name, directory)
     for target in [found.machine(machine_name) for machine_name in machine]:
         target.kill()
         click.echo(target.name)
+    return Result(f"Killed {', '.join(machine)}", text="")
 
 
-@lab.command(cls=GoCommand)
+@lab.command(cls=OwnCommand)
 @_lab_option
 @click.argument("machine", nargs=-1, required=True)
-def start(name: str, directory: Path | None, machine: tuple[str, ...]) -> None:
+def start(name: str, directory: Path | None, machine: tuple[str, ...]) -> Result:
     """Boot machines that were killed. Only their disks are preserved."""
     found = Lab.load(name, directory)
     for target in [found.machine(machine_name) for machine_name in machine]:
         target.start()
         click.echo(target.name)
+    return Result(f"Started {', '.join(machine)}", text="")
 
 
-@lab.command(cls=GoCommand)
+@lab.command(cls=OwnCommand)
 @_lab_option
 @click.option("--one-way", is_flag=True, help="Drop only the packets that machine A sends to machine B.")
 @click.argument("a")
 @click.argument("b")
-def partition(name: str, directory: Path | None, one_way: bool, a: str, b: str) -> None:
+def partition(name: str, directory: Path | None, one_way: bool, a: str, b: str) -> Result:
     """Cut the connection between two machines."""
     found = Lab.load(name, directory)
     found.partition(found.machine(a), found.machine(b), one_way=one_way)
+    return Result(f"Cut {a} off from {b}", text="")
 
 
-@lab.command(cls=GoCommand)
+@lab.command(cls=OwnCommand)
 @_lab_option
-def heal(name: str, directory: Path | None) -> None:
+def heal(name: str, directory: Path | None) -> Result:
     """Remove all network partitions."""
     Lab.load(name, directory).heal()
+    return Result("Removed all partitions", text="")
 
 
-@lab.command(cls=GoCommand)
+class DaemonLine(TypedDict):
+    daemon: str
+    text: str
+
+
+@lab.command(cls=OwnCommand, events=lambda: DaemonLine)
 @_lab_option
 @click.option("-f", "--follow", is_flag=True, help="Follow log output.")
 @click.option(
@@ -211,4 +233,13 @@ def logs(name: str, directory: Path | None, follow: bool, tail: int, machine: st
     if not files:
         click.echo(f"machine {found.name} has written no logs", err=True)
         return
-    os.execvp("tail", ["tail", "-n", str(tail), *(["-F"] if follow else []), "--", *files])
+    arguments = ["-n", str(tail), *(["-F"] if follow else []), "--", *files]
+    if not wants_json():
+        os.execvp("tail", ["tail", *arguments])
+    daemon, headings = "", {f"==> {file} <==": Path(file).stem for file in files}
+    with subprocess.Popen(["tail", "-v", *arguments], stdout=subprocess.PIPE, errors="replace") as process:
+        for line in filter(None, map(str.rstrip, process.stdout or ())):
+            if line in headings:
+                daemon = headings[line]
+            else:
+                emit([DaemonLine(daemon=daemon, text=line)])

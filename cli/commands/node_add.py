@@ -9,13 +9,14 @@ import click
 
 from cli.app import current_app
 from cli.commands.cluster import join_options, manager_ports
-from cli.lazy import GoCommand
+from cli.output.answers import OwnCommand
+from cli.output.results import Result
 from cli.ssh import options
 from pyswarm.contexts.ssh import address
 lazy from cli.ssh import provisioning
 
 
-@click.command(cls=GoCommand)
+@click.command(cls=OwnCommand)
 @click.argument("servers", nargs=-1, required=True, metavar="ssh://[USER@]HOST[:PORT]...")
 @click.option("--role", type=click.Choice(("worker", "manager")), default="worker", show_default=True)
 @options.ssh_options
@@ -26,7 +27,7 @@ def add(
     open_firewall: Sequence[IPv4Network | IPv6Network],
     sudo_password_stdin: bool,
     **flags: Any,  # passed to `pyswarm join` on the servers
-) -> None:
+) -> Result[provisioning.AddedNodes]:
     """Install pyswarm on servers over SSH, and join them to the cluster.
 
     All servers are checked before any is changed. They get the version of pyswarm that this machine has. If a
@@ -39,4 +40,4 @@ def add(
         open_to=open_firewall,
         ask_password=partial(options.sudo_password, sudo_password_stdin),
     )
-    provisioning.add_nodes(current_app(), [address.parse(each) for each in servers], role, request)
+    return provisioning.add_nodes(current_app(), [address.parse(each) for each in servers], role, request)

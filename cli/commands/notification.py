@@ -1,13 +1,15 @@
 """`pyswarm notification`: the channels to which the cluster reports deploys and problems."""
 
-from typing import get_args
+from typing import Annotated, get_args
 
 import click
 
 from cli.app import connected, current_app, format_option, quiet_option, read_only
 from cli.backups.rehearsal import warn_if_rehearsal
 from cli.lazy import LazyGroup
-from cli.output.table import Layout, formatted, row
+from cli.output.answers import OwnCommand
+from cli.output.results import Listing, Result, listing
+from cli.output.table import Layout, row
 from cli.parsing import text_input
 from cli.parsing.parameters import DURATION
 from pyswarm.api import AddChannelRequest
@@ -27,7 +29,7 @@ def notification() -> None:
     """Manage notification channels, such as mail, Slack and webhooks."""
 
 
-@notification.command()
+@notification.command(cls=OwnCommand, takes_values=("url",))
 @click.argument("name")
 @click.argument("url")
 @click.option(
@@ -53,7 +55,7 @@ async def add(
     topics: tuple[Topic, ...],
     stacks: tuple[str, ...],
     heartbeat: float | None,
-) -> None:
+) -> Result:
     """Add a notification channel.
 
     URL is an Apprise URL, such as mailtos://USER:PASSWORD@HOST or ntfys://HOST/TOPIC, or the https:// URL of a webhook.
@@ -62,15 +64,15 @@ async def add(
     await client.add_channel(
         AddChannelRequest(name=name, url=url.strip(), topics=topics, stacks=stacks, heartbeat=heartbeat)
     )
-    click.echo(name)
     await warn_if_rehearsal(client)
+    return Result(f"Added channel {name}", text=name)
 
 
-@notification.command("ls")
+@notification.command("ls", cls=OwnCommand)
 @format_option
 @quiet_option("Only display names.")
 @read_only
-async def list_channels(client: Client, format: str, quiet: bool) -> None:
+async def list_channels(client: Client, format: str, quiet: bool) -> Annotated[Result[Listing], LAYOUT]:
     """List notification channels and their delivery state."""
     shown = [
         row(
@@ -89,25 +91,26 @@ async def list_channels(client: Client, format: str, quiet: bool) -> None:
         )
         for channel in await client.channels()
     ]
-    click.echo(formatted(shown, LAYOUT, format, quiet), nl=False)
     await warn_if_rehearsal(client)
+    return listing(shown, LAYOUT, format, quiet)
 
 
-@notification.command()
+@notification.command(cls=OwnCommand)
 @click.argument("name")
 @connected
-async def test(client: Client, name: str) -> None:
+async def test(client: Client, name: str) -> Result:
     """Send a test message from the cluster."""
     await client.test_channel(name)
-    click.echo(f"Sent a test message to {name}")
     await warn_if_rehearsal(client)
+    return Result(f"Sent a test message to {name}")
 
 
-@notification.command("rm")
+@notification.command("rm", cls=OwnCommand)
 @click.argument("names", nargs=-1, required=True, metavar="NAME...")
 @connected
-async def remove(client: Client, names: tuple[str, ...]) -> None:
+async def remove(client: Client, names: tuple[str, ...]) -> Result:
     """Remove notification channels. Their undelivered messages are discarded."""
     for name in names:
         await client.remove_channel(name)
         click.echo(name)
+    return Result(f"Removed {', '.join(names)}", text="")

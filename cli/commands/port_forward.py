@@ -5,16 +5,18 @@ import os
 import re
 import socket
 import struct
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Sequence
 from contextlib import AsyncExitStack, aclosing, suppress
 from functools import partial
+from typing import TypedDict
 
 import click
 
 from cli.app import connected, warn
 from cli.completers import complete
-from cli.lazy import GoCommand
+from cli.output.answers import OwnCommand, emit
 from cli.project import TASK, name_argument
+from cli.reply import wants_json
 from pyswarm.api.node_commands import ForwardPort
 from pyswarm.errors import Conflict, Invalid, PermissionDenied, PyswarmError
 from pyswarm.objects import Task
@@ -32,7 +34,13 @@ _CHUNK = 64 * 1024
 _PORTS = re.compile(r"(?:([0-9]{0,5}):)?([0-9]{1,5})(?:/tcp)?")
 
 
-@click.command("port-forward", cls=GoCommand)
+class Forward(TypedDict):
+    address: str
+    local_port: int
+    port: int
+
+
+@click.command("port-forward", cls=OwnCommand, events=lambda: Forward)
 @click.option("--address", default="127.0.0.1", show_default=True, help="Local address to listen on.")
 @name_argument("name", TASK, metavar="TASK|SERVICE[.N]", shell_complete=complete("task"))
 @click.argument("ports", nargs=-1, required=True, metavar="[LOCAL:]PORT...")
@@ -54,19 +62,26 @@ async def port_forward(client: Client, address: str, name: str, ports: tuple[str
 
     async with AsyncExitStack() as cleanup:
         cleanup.push_async_callback(connections.end)
-        lines: list[str] = []
+        forwards: list[Forward] = []
         for local, port in pairs:
             try:
                 server = await asyncio.start_server(partial(accept, port), address, local)
             except OSError as error:
                 raise _listen_error(error, address, local, port) from None
             cleanup.callback(server.close)
-            lines += [
-                f"Forwarding {hostport.join(*bound.getsockname()[:2])} to {name}:{port}"
-                for bound in server.sockets
-            ]
-        click.echo("\n".join(lines))
+            for host, number, *_ in (bound.getsockname() for bound in server.sockets):
+                forwards.append(Forward(address=host, local_port=number, port=port))
+        _announce(forwards, name)
         await asyncio.Event().wait()
+
+
+def _announce(forwards: Sequence[Forward], name: str) -> None:
+    if wants_json():
+        emit(forwards)
+        return
+    for forward in forwards:
+        local = hostport.join(forward["address"], forward["local_port"])
+        click.echo(f"Forwarding {local} to {name}:{forward['port']}")
 
 
 def parse_ports(text: str) -> tuple[int, int]:

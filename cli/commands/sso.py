@@ -1,14 +1,16 @@
 """`pyswarm user sso`: connects an OpenID Connect provider, and maps its groups and addresses to roles."""
 
-import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from typing import Any, BinaryIO
+from typing import Any, BinaryIO, TypedDict
 
 import click
 
-from cli.app import current_app, warn
+from cli.app import current_app
+from cli.output.answers import OwnCommand
+from cli.output.results import Result
 from cli.parsing import text_input
+from cli.reply import can_ask
 from pyswarm.api import SetUpSsoRequest
 from pyswarm.errors import Invalid
 from pyswarm.host import user_files
@@ -21,7 +23,15 @@ lazy from pyswarm.client import Client
 Pairs = Sequence[tuple[str, str]]
 
 
-@click.command()
+class SingleSignOn(TypedDict):
+    issuer: str | None
+    client_id: str | None
+    redirect_url: str | None
+    groups: Mapping[str, str]
+    emails: Mapping[str, str]
+
+
+@click.command(cls=OwnCommand)
 @click.option("--issuer", metavar="URL", help="The provider's issuer, such as https://accounts.google.com.")
 @click.option("--client-id", help="The cluster's client id at the provider.")
 @click.option(
@@ -63,7 +73,7 @@ def sso(
     check: bool,
     off: bool,
     **provider: Any,  # `Any`: the values of SsoProvider's fields
-) -> None:
+) -> Result[SingleSignOn]:
     """Connect an OpenID Connect provider, for the web UI and for domains with `sign_in`.
 
     Without options, show the settings and the redirect address to register. Each option changes only its setting."""
@@ -94,7 +104,7 @@ def sso(
         request = SetUpSsoRequest(settings=wanted, client_secret=secret, check=check)
     if is_change or off:
         settings = app.run(lambda client: client.set_up_sso(request)).sso
-    app.run(lambda client: _show(client, settings))
+    return app.run(lambda client: _describe(client, settings))
 
 
 def _mapped(current: Mapping[str, str], given: Pairs) -> dict[str, str]:
@@ -107,7 +117,7 @@ def _mapped(current: Mapping[str, str], given: Pairs) -> dict[str, str]:
 
 
 def _client_secret(file: BinaryIO | None, *, needed: bool) -> str:
-    if file is None and needed and sys.stdin.isatty():
+    if file is None and needed and can_ask():
         return click.prompt("Client secret", hide_input=True, err=True).strip()
     option = "--client-secret-file"
     secret = user_text.decode(user_files.read_stream(file, option), option).strip() if file else ""
@@ -116,23 +126,30 @@ def _client_secret(file: BinaryIO | None, *, needed: bool) -> str:
     return secret
 
 
-async def _show(client: Client, settings: SsoSettings | None) -> None:
+async def _describe(client: Client, settings: SsoSettings | None) -> Result[SingleSignOn]:
     cluster = (await client.info()).cluster
     host = cluster.spec.ui_domain if cluster else None
-    if settings is None:
-        click.echo("Single sign-on is off.")
-    else:
-        click.echo(
-            f"Provider:          {settings.provider.issuer}\nClient id:         {settings.provider.client_id}"
-        )
+    shown = settings or SsoSettings()
+    data = SingleSignOn(
+        issuer=shown.provider.issuer or None,
+        client_id=shown.provider.client_id or None,
+        redirect_url=f"https://{host}{CALLBACK_PATH}" if host else None,
+        groups=shown.groups,
+        emails=shown.emails,
+    )
+    message = f"Single sign-on is {'on' if settings else 'off'}."
+    lines = (
+        [f"Provider:          {data['issuer']}", f"Client id:         {data['client_id']}"]
+        if settings
+        else [message]
+    )
+    notes: list[str] = []
     if host:
-        click.echo(f"Redirect address:  https://{host}{CALLBACK_PATH}")
+        lines.append(f"Redirect address:  {data['redirect_url']}")
     else:
-        warn("It needs a domain for the web UI: run `pyswarm swarm update --ui-domain HOST`.")
-    if settings is None:
-        return
-    for label, mapping in (("Group:", settings.groups), ("Address:", settings.emails)):
-        for name in sorted(mapping):
-            click.echo(f"{label:19}{name} -> {mapping[name]}")
-    if not (settings.groups or settings.emails):
-        warn("Nobody can sign in through it yet: add --group GROUP ROLE or --email ADDRESS ROLE.")
+        notes.append("It needs a domain for the web UI: run `pyswarm swarm update --ui-domain HOST`.")
+    for label, mapping in (("Group:", shown.groups), ("Address:", shown.emails)):
+        lines += (f"{label:19}{name} -> {mapping[name]}" for name in sorted(mapping))
+    if settings and not (settings.groups or settings.emails):
+        notes.append("Nobody can sign in through it yet: add --group GROUP ROLE or --email ADDRESS ROLE.")
+    return Result(message, data, "\n".join(lines), notes=notes)

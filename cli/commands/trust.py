@@ -4,17 +4,21 @@ import asyncio
 import sys
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
+from typing import TypedDict
 
 import click
 
-from cli.app import App, connected, current_app, is_terminal, warn
-from cli.lazy import GoCommand
+from cli.app import App, connected, current_app, is_terminal, show_warning, warn
+from cli.output.answers import OwnCommand
 from cli.output.autolock import UNLOCK_HINT
+from cli.output.results import Result
 from cli.output.terminal import control
 from cli.parsing import text_input
 from cli.parsing.external_ca import external_ca_option, external_cas
 from cli.parsing.parameters import DURATION
+from cli.reply import can_ask
 from pyswarm.errors import Conflict, Locked, Unavailable
 lazy from pyswarm.client import Client
 lazy from pyswarm.host import manager_findings
@@ -36,6 +40,10 @@ MAX_NAMED_NODES = 5
 
 
 # ------------------------------------------------------------------------------------------- the root CA
+
+
+class RootCa(TypedDict):
+    certificate: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,7 +111,7 @@ def format_rotation(rotation: Rotation) -> str:
     return "\n".join(lines)
 
 
-@click.command(cls=GoCommand)
+@click.command(cls=OwnCommand)
 @click.option("--rotate", is_flag=True, help="Rotate the swarm CA.")
 @click.option("--ca-cert", type=click.Path(path_type=Path), help="PEM file of the new root CA certificate.")
 @click.option("--ca-key", type=click.Path(path_type=Path), help="PEM file of the new root CA's private key.")
@@ -121,7 +129,7 @@ async def ca(
     external_ca: tuple[str, ...],
     detach: bool,
     quiet: bool,
-) -> None:
+) -> Result[RootCa] | Result:
     """Display the root CA certificate, or rotate it without downtime."""
     if not rotate:
         given = {
@@ -132,8 +140,7 @@ async def ca(
         }
         if names := [name for name, value in given.items() if value]:
             raise click.UsageError(f"using {' and '.join(names)} needs --rotate")
-        click.echo(await _root(client), nl=False)
-        return
+        return await _root(client)
     await client.rotate_ca(
         cert=_text(ca_cert, "--ca-cert"),
         key=_text(ca_key, "--ca-key"),
@@ -146,17 +153,18 @@ async def ca(
             "`pyswarm context export` on a manager for each context, and import the new file."
         )
     if detach:
-        return
+        return Result("The rotation has started.", text="")
     await _follow(client, quiet=quiet)
-    click.echo(await _root(client), nl=False)
+    return await _root(client)
 
 
 def _text(path: Path | None, option: str) -> str:
     return "" if path is None else text_input.read_pem(path, option)
 
 
-async def _root(client: Client) -> str:
-    return (await client.cluster()).root_ca.cert
+async def _root(client: Client) -> Result[RootCa]:
+    certificate = (await client.cluster()).root_ca.cert
+    return Result(data=RootCa(certificate=certificate), text=certificate)
 
 
 async def _follow(client: Client, *, quiet: bool) -> None:
@@ -186,34 +194,38 @@ async def _follow(client: Client, *, quiet: bool) -> None:
 # ------------------------------------------------------------------------------------------- autolock
 
 
-@click.command("unlock-key", cls=GoCommand)
+class UnlockKey(TypedDict):
+    unlock_key: str
+
+
+@click.command("unlock-key", cls=OwnCommand)
 @click.option("-q", "--quiet", is_flag=True, help="Only display token.")
 @click.option("--rotate", is_flag=True, help="Rotate unlock key.")
 @connected
-async def unlock_key(client: Client, quiet: bool, rotate: bool) -> None:
+async def unlock_key(client: Client, quiet: bool, rotate: bool) -> Result[UnlockKey]:
     """Show or rotate the key that unlocks managers after a restart."""
-    key = await client.unlock_key(rotate=rotate, on_warning=warn)
+    key = await client.unlock_key(rotate=rotate, on_warning=partial(show_warning, label=""))
     if not key:
         raise Conflict("no unlock key is set: enable autolock with `pyswarm swarm update --autolock=true`")
-    if quiet:
-        click.echo(key)
-        return
-    if rotate:
-        click.echo("Successfully rotated manager unlock key.\n")
-    click.echo(UNLOCK_HINT.format(key=key), nl=False)
+    message = "Successfully rotated manager unlock key." if rotate else ""
+    text = (f"{message}\n\n" if rotate else "") + UNLOCK_HINT.format(key=key)
+    return Result(message, UnlockKey(unlock_key=key), key if quiet else text)
 
 
-@click.command(cls=GoCommand)
-def unlock() -> None:
+@click.command(cls=OwnCommand)
+def unlock() -> Result:
     """Unlock this machine's manager after a restart with autolock enabled. Prompts for the key, or reads it from
     standard input."""
     app = current_app()
-    if sys.stdin.isatty():
+    if can_ask():
         key = click.prompt("Enter unlock key", hide_input=True, err=True)
+    elif sys.stdin.isatty():
+        raise click.UsageError("with --format json, pipe the unlock key to standard input")
     else:
         key = text_input.read_stdin_line()
     app.run(lambda client: client.unlock(key.strip()))
     asyncio.run(_wait_until_unlocked(app))
+    return Result("The manager is unlocked.", text="")
 
 
 async def _wait_until_unlocked(app: App) -> None:

@@ -8,13 +8,15 @@ import socket
 import sys
 import webbrowser
 from collections.abc import Callable
+from typing import TypedDict
 
 import click
 lazy from aiohttp import web
 
 from cli.app import connected, current_app
 from cli.interrupts import omit_interrupt_note
-from cli.lazy import GoCommand
+from cli.output.answers import OwnCommand, emit
+from cli.reply import can_ask, wants_json
 from pyswarm.errors import Conflict
 lazy from cli.summaries import entrance
 lazy from pyswarm.client import Client
@@ -23,7 +25,12 @@ lazy from web.auth.authenticator import TokenAuth
 lazy from web.routes import state
 
 
-@click.command(cls=GoCommand)
+class Link(TypedDict):
+    url: str
+    """It works only once."""
+
+
+@click.command(cls=OwnCommand, events=lambda: Link)
 @click.option(
     "--port",
     default=0,
@@ -51,7 +58,10 @@ async def ui(client: Client, port: int, opens: bool) -> None:
 
         def invite() -> str:
             address = f"http://127.0.0.1:{number}/#token={auth.token()}"
-            click.echo(f"Web UI: {address}")
+            if wants_json():
+                emit([Link(url=address)])
+            else:
+                click.echo(f"Web UI: {address}")
             state.invite(web_app, auth.owner)
             return address
 
@@ -59,9 +69,9 @@ async def ui(client: Client, port: int, opens: bool) -> None:
         _explain(number)
         if domain:
             click.echo(f"Users with a password can sign in at https://{domain}", err=True)
-        if opens and _has_browser():
+        if opens and not wants_json() and _has_browser():  # a browser would use up the script's link
             loop.run_in_executor(None, webbrowser.open, address)
-        if sys.stdin.isatty():
+        if can_ask():
             loop.add_reader(0, _on_enter, invite)
         await ended.wait()
     finally:
@@ -79,7 +89,7 @@ def _explain(port: int) -> None:
     """Print usage hints, including an SSH tunnel command if the user is logged in remotely."""
     if os.environ.get("SSH_CONNECTION"):
         click.echo(f"From your own machine: ssh -L {port}:127.0.0.1:{port} {socket.gethostname()}", err=True)
-    renew_hint = "Press Enter for a new link. " if sys.stdin.isatty() else ""
+    renew_hint = "Press Enter for a new link. " if can_ask() else ""
     click.echo(f"The link works only once. {renew_hint}Press Ctrl-C to stop.", err=True)
 
 

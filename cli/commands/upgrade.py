@@ -3,13 +3,15 @@
 import sys
 from collections.abc import Sequence
 from functools import partial
+from typing import TypedDict
 
 import click
 
-from cli.app import connected, current_app
+from cli.app import connected, current_app, show_warning
 from cli.completers import complete
 from cli.interrupts import started_work
-from cli.lazy import GoCommand
+from cli.output.answers import OwnCommand
+from cli.output.results import Result
 from cli.output.status_line import StatusLine
 from cli.parsing.parameters import SECONDS, Parsed
 from pyswarm.api.lasting_work import LastingWork
@@ -25,7 +27,7 @@ from pyswarm.operations.upgrades.rolling import (
 from pyswarm.self_update.installing import RECONNECT_TIMEOUT
 
 _AUTOLOCK_WARNING = (
-    "Warning: autolock is on. Run `pyswarm unlock` on any remote manager when it restarts or rolls back."
+    "autolock is on. Run `pyswarm unlock` on any remote manager when it restarts or rolls back."
 )
 _STAGES = {
     UpgradeStage.SENDING: "sending and checking the packages",
@@ -36,13 +38,27 @@ _STAGES = {
 }
 
 
+class UpgradedNode(TypedDict):
+    node: str
+    seconds: float
+    interrupted: Sequence[str]
+    """The services and containers whose tasks on the node were stopped or replaced meanwhile."""
+
+
+class Upgraded(TypedDict):
+    version: str
+    planned: Sequence[str]
+    """The nodes that needed the version, in order."""
+    upgraded: Sequence[UpgradedNode]
+
+
 def _timeout(text: str) -> float:
     if (seconds := SECONDS.read(text)) < 5:
         raise Invalid(f"{text} is too short: a node needs at least 5s")
     return seconds
 
 
-@click.command(cls=GoCommand)
+@click.command(cls=OwnCommand)
 @click.argument("what", nargs=-1, metavar="[VERSION|FILE...]")
 @click.option(
     "--node", "only", multiple=True, shell_complete=complete("node"), help="Upgrade only this node."
@@ -64,7 +80,7 @@ async def upgrade(
     check: bool,
     force: bool,
     timeout: float,
-) -> None:
+) -> Result[Upgraded]:
     """Upgrade the cluster node by node: the other managers, then the workers, then the leader.
 
     FILE is a Debian package or a wheel, and is sent to the nodes from this machine. For a wheel, each node
@@ -76,7 +92,7 @@ async def upgrade(
     version does not become healthy.
     """
     if (cluster := (await client.info()).cluster) and cluster.spec.autolock:
-        click.echo(_AUTOLOCK_WARNING, err=True)
+        show_warning(_AUTOLOCK_WARNING, label="Warning: ")
     clock = current_app().clock
     status = StatusLine(sys.stderr, clock)
     render = partial(_render, status, check=check)
@@ -85,7 +101,15 @@ async def upgrade(
             client, what, render, only=only, check=check, reinstall=force, timeout=timeout, clock=clock
         )
     for warning in result.warnings:
-        click.echo(f"Warning: {warning}", err=True)
+        show_warning(warning, label="Warning: ")
+    planned = [node.hostname_or_id for node in result.planned]
+    upgraded = [
+        UpgradedNode(node=event.node.hostname_or_id, seconds=event.seconds, interrupted=event.interrupted)
+        for event in result.upgraded
+    ]
+    outcome = "can install" if check else "runs"
+    data = Upgraded(version=result.version, planned=planned, upgraded=upgraded)
+    return Result(f"Every selected node {outcome} pyswarm {result.version}.", data, "")
 
 
 def _render(status: StatusLine, event: UpgradeEvent, *, check: bool) -> None:
@@ -106,7 +130,7 @@ def _render(status: StatusLine, event: UpgradeEvent, *, check: bool) -> None:
 
 def _announce(nodes: Sequence[Node], version: str, *, check: bool) -> None:
     if warning := downgrade_warning(nodes, version):
-        click.echo(warning, err=True)
+        show_warning(warning, label="")
     names = ", ".join(node.hostname_or_id for node in nodes)
     if not nodes:
         click.echo(f"Every selected node already runs pyswarm {version}.")

@@ -1,23 +1,26 @@
 """`pyswarm user`: manage the cluster's users and their roles."""
 
-import sys
 from collections.abc import Callable
-from typing import Any
+from typing import Annotated, Any, TypedDict
 
 import click
 
 from cli.app import connected, current_app, format_option, quiet_option
 from cli.consent import risk_options
 from cli.lazy import Entry, LazyGroup
+from cli.output.answers import OwnCommand
 from cli.output.inspection import remove_each
-from cli.output.table import Layout, formatted, row
+from cli.output.results import Listing, Result, listing
+from cli.output.table import Layout, row
 from cli.parsing import text_input
+from cli.reply import can_ask
 from pyswarm.docker import human
 from pyswarm.errors import Invalid
 from pyswarm.rules.users import context_expiry
 from pyswarm.rules.users.roles import GUEST, grants, roles_of
 lazy from pyswarm.api import RemoveUserRequest, SaveUserRequest
 lazy from pyswarm.client import Client
+lazy from pyswarm.objects import User
 
 LAYOUT = Layout(
     columns=("Name", "Roles", "CreatedAt", "Contexts"),
@@ -25,6 +28,11 @@ LAYOUT = Layout(
     headers={"CreatedAt": "CREATED"},
     quiet="Name",
 )
+
+
+class SavedUser(TypedDict):
+    name: str
+    roles: str
 
 
 @click.group(
@@ -46,7 +54,7 @@ def _password(from_stdin: bool, prompt: str, *, needed: bool = True) -> str:
     terminal."""
     if from_stdin:
         return text_input.read_stdin_line()
-    if not sys.stdin.isatty():
+    if not can_ask():
         if needed:
             raise Invalid("cannot ask for a password without a terminal: use --password-stdin")
         return ""
@@ -58,14 +66,14 @@ def _password(from_stdin: bool, prompt: str, *, needed: bool = True) -> str:
     )
 
 
-@user.command()
+@user.command(cls=OwnCommand)
 @click.argument("name", metavar="USER")
 @_role_option(
     "Role: viewer (default), operator or admin, for all stacks or only the listed ones. Can be repeated. A guest "
     "can only visit private domains."
 )
 @_stdin_option
-def create(name: str, roles: tuple[str, ...], password_stdin: bool) -> None:
+def create(name: str, roles: tuple[str, ...], password_stdin: bool) -> Result[SavedUser]:
     """Create a user. The user signs in to the web UI with a password, and uses the command line with a context from
     `pyswarm context export --user USER`."""
     request = SaveUserRequest(
@@ -75,10 +83,14 @@ def create(name: str, roles: tuple[str, ...], password_stdin: bool) -> None:
         create=True,
         guest=GUEST in roles,
     )
-    click.echo(current_app().run(lambda client: client.save_user(request)).name)
+    return _conclude("Created", current_app().run(lambda client: client.save_user(request)))
 
 
-@user.command()
+def _conclude(verb: str, saved: User) -> Result[SavedUser]:
+    return Result(f"{verb} user {saved.name}", SavedUser(name=saved.name, roles=roles_of(saved)), saved.name)
+
+
+@user.command(cls=OwnCommand)
 @click.argument("name", metavar="USER")
 @_role_option("Replace the user's roles (see `pyswarm user create --help`).")
 @click.option(
@@ -86,19 +98,19 @@ def create(name: str, roles: tuple[str, ...], password_stdin: bool) -> None:
 )
 @risk_options
 @connected
-async def update(client: Client, name: str, roles: tuple[str, ...], revoke: bool) -> None:
+async def update(client: Client, name: str, roles: tuple[str, ...], revoke: bool) -> Result[SavedUser]:
     """Change a user's roles. The change applies immediately, also to existing contexts and sessions."""
     if not roles and not revoke:
         raise click.UsageError("specify what to change: --role or --revoke")
     request = SaveUserRequest(name=name, grants=grants(roles), renew=revoke, guest=GUEST in roles)
-    click.echo((await client.save_user(request)).name)
+    return _conclude("Updated", await client.save_user(request))
 
 
-@user.command("ls")
+@user.command("ls", cls=OwnCommand)
 @format_option
 @quiet_option("Only display names.")
 @connected
-async def list_users(client: Client, format: str, quiet: bool) -> None:
+async def list_users(client: Client, format: str, quiet: bool) -> Annotated[Result[Listing], LAYOUT]:
     """List users."""
     now = current_app().now()
     shown = [
@@ -115,23 +127,24 @@ async def list_users(client: Client, format: str, quiet: bool) -> None:
         )
         for each in await client.users()
     ]
-    click.echo(formatted(shown, LAYOUT, format, quiet), nl=False)
+    return listing(shown, LAYOUT, format, quiet)
 
 
-@user.command("rm")
+@user.command("rm", cls=OwnCommand)
 @click.argument("names", nargs=-1, required=True, metavar="USER...")
 @risk_options
 @connected
-async def remove(client: Client, names: tuple[str, ...]) -> None:
+async def remove(client: Client, names: tuple[str, ...]) -> Result:
     """Remove one or more users. Their contexts and sessions are revoked immediately, and their git deploys stop."""
     await client.expect(RemoveUserRequest(name=name) for name in names)
     await remove_each(names, client.remove_user)
+    return Result(f"Removed {', '.join(names)}", text="")
 
 
-@user.command()
+@user.command(cls=OwnCommand)
 @click.argument("name", metavar="[USER]", default="")
 @_stdin_option
-def password(name: str, password_stdin: bool) -> None:
+def password(name: str, password_stdin: bool) -> Result:
     """Set a user's password, or your own. This signs the user out of all web UI sessions.
 
     Your own needs the current one, which --password-stdin reads from the first of two lines."""
@@ -141,10 +154,12 @@ def password(name: str, password_stdin: bool) -> None:
         raise click.UsageError("specify whose password to set: this connection is not signed in as a user")
     current = ""
     if current_user is not None and name in ("", current_user.name):
-        current = (
-            text_input.read_stdin_line()
-            if password_stdin
-            else click.prompt("Current password", default="", show_default=False, hide_input=True, err=True)
-        )
+        if password_stdin:
+            current = text_input.read_stdin_line()
+        elif can_ask():
+            current = click.prompt(
+                "Current password", default="", show_default=False, hide_input=True, err=True
+            )
     new = _password(password_stdin, f"New password for {name or (current_user.name if current_user else '')}")
     app.run(lambda client: client.set_password(new, name=name, current=current))
+    return Result("The password is set.", text="")

@@ -15,14 +15,10 @@ from cli.compose_files import (
     Settings,
     Sources,
     environment_options,
-    explained,
-    show_warnings,
     store_settings,
-    warnings_of,
 )
 from cli.lazy import Entry, LazyGroup, option_set
 from pyswarm import __version__
-lazy from compose.convert import convert_stack
 
 _UP, _PS, _RUN = "cli.compose.up", "cli.compose.ps", "cli.compose.run"
 _IMAGES = "cli.compose.images"
@@ -31,6 +27,9 @@ _ENTRIES = {
         f"{_RUN}:attach_command", "Attach to a service's running container's input, output and errors"
     ),
     "build": Entry(f"{_IMAGES}:build", "Build or rebuild services"),
+    "check": Entry(
+        "cli.compose.check:check", "Validate Compose files and check that they can be deployed as a stack"
+    ),
     "commit": Entry("cli.compose.commit:commit", "Create an image from a service's container"),
     "config": Entry(
         "cli.compose.config:config", "Parse, resolve and render compose file in canonical format"
@@ -164,17 +163,3 @@ source_options = option_set(
 """Lets a subcommand accept global `compose` options, such as -f, after its own name: `compose config -f FILE`. Only
 subcommands that need no cluster do so. `Sources.of` reads the values.
 """
-
-
-@compose.command()
-@source_options
-@click.option("--stack", "as_stack", default="stack", help="Check the files as if deployed under this name.")
-def check(as_stack: str, **options: Any) -> None:
-    """Validate Compose files and check that they can be deployed as a stack. Exits with 1 if not."""
-    sources = Sources.of(options)
-    project = sources.project(use=lambda project: convert_stack(project, as_stack))
-    with explained():
-        specs = convert_stack(project, as_stack)
-    show_warnings(warnings_of(project, specs, sources.strict))
-    count = len(specs.services)
-    click.echo(f"{count} service{'' if count == 1 else 's'}, no errors")

@@ -25,7 +25,7 @@ from node_admin.teardown import delete_state, forget, take_down
 from pyswarm.api import Empty, methods
 from pyswarm.api.methods import Unary
 from pyswarm.client import Client
-from pyswarm.errors import Conflict, Fatal, Locked, NotFound, PyswarmError, Removed, Unavailable
+from pyswarm.errors import Conflict, Fatal, Locked, NotFound, PyswarmError, Removed, Unavailable, Unconfirmed
 from pyswarm.host import clones, nodeconfig, presence, tmpfs
 from pyswarm.host.daemons import choose_service_manager, stop, wait_until
 from pyswarm.host.nodeconfig import NodeConfig
@@ -64,8 +64,8 @@ def leave(
     """Take this node out of its cluster: stop the daemons, remove containers and networks, and delete the node's
     identity.
 
-    Returns warnings for the user if the managers could not be notified. Raises Conflict if this node is a manager and
-    `force` is not set, or if services need its volumes (see `volume_guard.check_volumes`).
+    Returns warnings for the user if the managers could not be notified. Raises Unconfirmed if this node is a manager
+    and `force` is not set, or if services need its volumes (see `volume_guard.check_volumes`).
 
     Volumes, images and backups are deleted only with `purge`, which also needs `force` or `abandon` unless the leader
     confirms that the cluster can do without them.
@@ -81,7 +81,7 @@ def leave(
             remedy = (
                 "Nothing was changed. To keep the data, leave without `--purge`. To delete it, add `--force`"
             )
-            raise Conflict("\n".join((*warnings, remedy)))
+            raise Unconfirmed("\n".join((*warnings, remedy)))
         announce(warnings)
 
     try:
@@ -100,7 +100,7 @@ def leave(
             raise
         config = _recover_settings(state, run)
     if config.role == "manager" and not force:
-        raise Conflict(_manager_leave_error(config))
+        raise Unconfirmed(_manager_leave_error(config))
     clone = clones.is_clone(config.run)  # it must not resign or leave in the original's name
     resigns = config.role == "manager" and not clone and not nodeconfig.registration_problem(config).lasting
     successors = _wait_for_successors(config) if resigns else []

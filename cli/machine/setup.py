@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from cli.machine import distributions
+from cli.reply import child_output
 from node_admin import scripts
 from pyswarm.errors import Fatal, Invalid
 
@@ -26,7 +27,8 @@ def missing() -> Sequence[str]:
 
 def install() -> None:
     """Install the missing packages. Raises Fatal with the package manager's last output."""
-    done = subprocess.run(scripts.command("bash", PROGRAM), stderr=subprocess.PIPE, text=True, check=False)
+    command = scripts.command("bash", PROGRAM)
+    done = subprocess.run(command, stdout=child_output(), stderr=subprocess.PIPE, text=True, check=False)
     if done.returncode:
         raise Fatal(f"the packages could not be installed:\n{done.stderr.strip()}")
 

@@ -10,9 +10,10 @@ from contextlib import suppress
 from dataclasses import replace
 
 from cli import local_agent
+from cli.output.results import Unhealthy
 from pyswarm.api.local_agent import DescribePaths, PathsDescription
 from pyswarm.api.node_commands import End, Passed, Probe
-from pyswarm.errors import PyswarmError, Unavailable
+from pyswarm.errors import PyswarmError
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.objects import Cluster, Finding, Node, NodeState
 from pyswarm.remote.node_client import ask
@@ -73,9 +74,9 @@ async def own_paths(config: NodeConfig) -> PathsDescription:
     return {"connected": False, "cut_off": False, "lines": ()}
 
 
-def cut_off_error(nodes: str) -> Unavailable:
+def cut_off_error(nodes: str) -> Unhealthy:
     """Return the error for new nodes without working tunnels. They stay, because a manager may already be a voter."""
-    return Unavailable(
+    return Unhealthy(
         f"{nodes} joined, but cannot reach the containers of other nodes: the encrypted paths are down. They connect "
         f"by themselves once the cause above is fixed. {PLAIN_TEXT_CHOICE}"
     )

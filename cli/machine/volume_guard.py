@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable
 
 from cli.output.status_line import StatusLine
 from pyswarm.api import HeldVolumesResponse
-from pyswarm.errors import Conflict, PyswarmError, Unavailable
+from pyswarm.errors import Conflict, PyswarmError, Unavailable, Unconfirmed
 from pyswarm.plumbing.retrying import retry
 from pyswarm.rules.volumes.held_volumes import describe, move_progress, move_remedy, refusal
 
@@ -27,8 +27,9 @@ async def check_volumes(
 ) -> list[str]:
     """Wait while needed volumes move off this node, and return warnings about those that stay.
 
-    Raises Conflict if the node must not leave with them. `force` overrides that, except on a drained manager: a manager
-    needs `force` to leave at all, so there it does not show that the user has given the data up. `abandon` always does.
+    Raises Unconfirmed if the node must not leave with them. `force` overrides that, except on a drained manager: a
+    manager needs `force` to leave at all, so there it does not show that the user has given the data up. `abandon`
+    always does.
     """
     try:
         held = await retry(ask, Unavailable, pause=POLL_INTERVAL, seconds=FIRST_ANSWER_TIMEOUT)
@@ -42,7 +43,8 @@ async def check_volumes(
         # An older replica is no substitute for a move that the user has asked for.
         if blocking := [v for v in held.volumes if not v.replica_on or held.drained or waited]:
             outcome = "delete the data" if purge else "leave with the data on this disk, as before a rejoin"
-            raise refusal(held, blocking, f"{move_remedy(held)}. To {outcome}, use `{override}`")
+            remedy = f"{move_remedy(held)}. To {outcome}, use `{override}`"
+            raise Unconfirmed(str(refusal(held, blocking, remedy)))
     warnings = [describe(volume, held.hostname) for volume in held.volumes]
     warnings += [
         f"{held.hostname} has the only copy of {title}, with data that a service has left behind"

@@ -10,15 +10,17 @@ import click
 from cli.app import current_app, warn
 from cli.consent import accept_option
 from cli.interrupts import omit_interrupt_note
+from cli.output.answers import OwnCommand
+from cli.output.results import Result
 from cli.parsing.parameters import DURATION
 from cli.ssh.remote_command import on_selected_machine
 lazy from cli.migration.report import state_line
-lazy from cli.migration.session import Session
+lazy from cli.migration.session import Migration, Session
 lazy from deployer.migration.inventory import DEFAULT_SOCKET
 lazy from deployer.migration.journal import Journal
 
 
-@click.command()
+@click.command(cls=OwnCommand)
 @click.argument("stacks", nargs=-1, metavar="[STACK]...")
 @click.option("--apply", is_flag=True, help="Carry out the plan, or continue an interrupted migration.")
 @click.option(
@@ -65,7 +67,7 @@ def migrate(
     timeout: float | None,
     volume_node: tuple[str, ...],
     docker_socket: tuple[str, ...],
-) -> None:
+) -> Result[Migration]:
     """Move Swarm stacks and Compose projects from Docker to pyswarm, on the same machines.
 
     Without --apply or --back, this only prints the plan and writes Compose files. Run it as root on a Swarm manager, or
@@ -87,11 +89,12 @@ def migrate(
     )
     if not apply and not back:
         no_cluster = app.is_local and not app.socket.exists() and not (app.state_dir / "node.json").exists()
-        asyncio.run(session.show(None)) if no_cluster else app.run(session.show)
-        return
+        return asyncio.run(session.show(None)) if no_cluster else app.run(session.show)
     hangup = signal.signal(signal.SIGHUP, signal.SIG_IGN)  # a lost SSH connection must not leave a stack down
     try:
-        app.run(session.apply if apply else lambda client: session.back(client, carry=not discard_changes))
+        return app.run(
+            session.apply if apply else lambda client: session.back(client, carry=not discard_changes)
+        )
     except KeyboardInterrupt:
         omit_interrupt_note()
         for record in session.journal.records():

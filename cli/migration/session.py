@@ -6,15 +6,17 @@ migration plan, asks for confirmation, and migrates one group after another.
 
 import itertools
 import os
-import sys
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
+from typing import TypedDict
 
 import click
 
 from cli.migration import report
+from cli.output.results import Result
+from cli.reply import can_ask
 from deployer.migration import inventory as docker
 from deployer.migration import planner
 from deployer.migration.cutover import Cutover
@@ -22,10 +24,25 @@ from deployer.migration.inventory import Inventory
 from deployer.migration.journal import Journal, Phase, Record
 from deployer.migration.plan import Group, Stack, names
 from pyswarm.docker.names import did_you_mean
-from pyswarm.errors import Conflict, Invalid, NotFound
+from pyswarm.errors import Conflict, Invalid, NotFound, Unconfirmed
 from pyswarm.host import durable
 from pyswarm.plumbing.clock import Clock
 lazy from pyswarm.client import Client
+
+_NOTHING_LEFT = "Docker runs nothing else that can be migrated."
+
+
+class PlannedStack(TypedDict):
+    name: str
+    notes: Sequence[str]
+    blockers: Sequence[str]
+
+
+class Migration(TypedDict):
+    planned: Sequence[PlannedStack]
+    """The selected stacks that Docker still runs."""
+    migrated: Sequence[str]
+    """All stacks that have been migrated from this machine, and run in pyswarm."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -40,21 +57,24 @@ class Session:
     yes: bool = False
     timeout: float | None = None
 
-    async def show(self, client: Client | None) -> None:
+    async def show(self, client: Client | None) -> Result[Migration]:
         """Print the plan, and write the Compose files."""
         inventory, groups = await self._print_plan(client)
         for record in filter(lambda each: self._is_selected(each.group), self.journal.records()):
             click.echo(report.state_line(record))
         if not groups:
-            click.echo("Docker runs nothing else that can be migrated.")
-        elif missing := report.missing_cluster(inventory):
-            click.echo(f"Nothing was changed. {missing}")
-        elif ready := [names(group) for group in groups if not any(each.blockers for each in group)]:
-            click.echo(f"Nothing was changed. To migrate: pyswarm migrate --apply {' '.join(ready)}")
-        else:
-            click.echo("Nothing was changed. Fix what is listed under Blocked, and run this again.")
+            return self._conclude(_NOTHING_LEFT)
+        if missing := report.missing_cluster(inventory):
+            return self._conclude(f"Nothing was changed. {missing}", groups)
+        if ready := [names(group) for group in groups if not any(each.blockers for each in group)]:
+            return self._conclude(
+                f"Nothing was changed. To migrate: pyswarm migrate --apply {' '.join(ready)}", groups
+            )
+        return self._conclude(
+            "Nothing was changed. Fix what is listed under Blocked, and run this again.", groups
+        )
 
-    async def apply(self, client: Client) -> None:
+    async def apply(self, client: Client) -> Result[Migration]:
         """Migrate the selected stacks from Docker to pyswarm.
 
         Migrations of these stacks that were interrupted earlier are finished first. The first failure ends the run.
@@ -64,15 +84,15 @@ class Session:
                 await self._continue(client, record)
             inventory, groups = await self._print_plan(client)
             if not groups:
-                click.echo("Docker runs nothing else that can be migrated.")
-                return
+                return self._conclude(_NOTHING_LEFT)
             if missing := report.missing_cluster(inventory):
                 raise Invalid(missing)
             if blocked := [stack.name for group in groups for stack in group if stack.blockers]:
-                raise Invalid(
+                error = Invalid(
                     f"{', '.join(blocked)} cannot be migrated yet, so nothing was changed: fix what is listed under "
                     "Blocked, or name only the other stacks"
                 )
+                return replace(self._conclude("", groups), error=error)
             secrets = sorted({each.name for group in groups for stack in group for each in stack.secrets})
             reading = (
                 f"Read the secrets {', '.join(secrets)} from their containers, stop" if secrets else "Stop"
@@ -89,8 +109,9 @@ class Session:
                             "migrated: run the command again"
                         )
                 await self._migrate(client, inventory, group)
+        return replace(self._conclude(f"Migrated {', '.join(map(names, groups))}"), text="")
 
-    async def back(self, client: Client, *, carry: bool) -> None:
+    async def back(self, client: Client, *, carry: bool) -> Result[Migration]:
         """Undo the migration of the selected stacks: remove them from pyswarm and run them in Docker again.
 
         With `carry`, the data that they wrote since the migration is copied back to Docker.
@@ -112,6 +133,19 @@ class Session:
             )
             for record in records:
                 await self._cutover(client, record).revert(copy_back=carry)
+        return replace(
+            self._conclude(f"Back in Docker: {', '.join(names(each.group) for each in records)}"), text=""
+        )
+
+    def _conclude(self, message: str, groups: Sequence[Group] = ()) -> Result[Migration]:
+        planned = [
+            PlannedStack(name=stack.name, notes=stack.notes, blockers=stack.blockers)
+            for group in groups
+            for stack in group
+        ]
+        done = (record for record in self.journal.records() if record.phase == Phase.MIGRATED)
+        migrated = [stack.name for record in done for stack in record.group]
+        return Result(message, Migration(planned=planned, migrated=migrated))
 
     async def _continue(self, client: Client, record: Record) -> None:
         if record.phase == Phase.STARTING:
@@ -193,8 +227,8 @@ class Session:
     def _confirm(self, question: str) -> None:
         if self.yes:
             return
-        if not sys.stdin.isatty():
-            raise Invalid(f"cannot ask {question!r} without a terminal: add --yes to confirm")
+        if not can_ask():
+            raise Unconfirmed(f"cannot ask {question!r} without a terminal: add --yes to confirm")
         click.confirm(question, abort=True)
 
 

@@ -2,7 +2,6 @@
 
 import functools
 import ipaddress
-import sys
 from collections.abc import Collection
 from typing import cast
 
@@ -11,6 +10,7 @@ from click.core import ParameterSource
 
 from cli.lazy import option_set
 from cli.parsing import text_input
+from cli.reply import can_ask
 from pyswarm.errors import Invalid
 lazy from pyswarm.contexts.ssh.address import Address
 
@@ -46,8 +46,8 @@ def sudo_password(from_stdin: bool, address: Address) -> str:
 
 
 def prompt_for_password(address: Address, alternative: str = "use a login that needs none") -> str:
-    """Prompt for the sudo password. Raises Invalid if standard input is not a terminal."""
-    if not sys.stdin.isatty():
+    """Prompt for the sudo password. Raises Invalid if nobody can be asked."""
+    if not can_ask():
         raise Invalid(f"sudo on {address} needs a password: run this on a terminal, or {alternative}")
     return click.prompt(f"sudo password for {address}", hide_input=True, err=True)
 
@@ -59,12 +59,12 @@ def _first_line() -> str:
 
 def given_flags(*, without: Collection[str]) -> list[str]:
     """Return the options that the user gave to the running command, to pass them to a command on a server. `without`
-    has the parameter names to leave out."""
+    has the parameter names to leave out, besides `format`."""
     ctx = click.get_current_context()
     flags: list[str] = []
     for option in ctx.command.params:
         name = option.name or ""
-        if not isinstance(option, click.Option) or name in without:
+        if not isinstance(option, click.Option) or name in (*without, "format"):
             continue
         if ctx.get_parameter_source(name) is not ParameterSource.COMMANDLINE:
             continue

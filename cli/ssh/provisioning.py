@@ -10,6 +10,7 @@ from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from pathlib import Path
+from typing import TypedDict
 
 import click
 
@@ -17,6 +18,7 @@ from cli.app import App, show_warning, warn, warn_of_ignored
 from cli.consent import confirm_loss
 from cli.output.address_pools import pool_hint
 from cli.output.autolock import UNLOCK_HINT
+from cli.output.results import Result
 from cli.ssh import checks, firewall, payload
 from cli.ssh.checks import Facts
 from cli.ssh.server import AskPassword, Server, log_in
@@ -62,6 +64,23 @@ class Request:
     state_dir: str = ""
 
 
+class InitializedServer(TypedDict):
+    node_id: str
+    address: str
+    context: str
+    unlock_key: str | None
+
+
+class AddedNode(TypedDict):
+    host: str
+    node_id: str
+    role: str
+
+
+class AddedNodes(TypedDict):
+    nodes: Sequence[AddedNode]
+
+
 @dataclass(frozen=True, slots=True)
 class _Job:
     """The work for one server: install what is missing, then run `pyswarm ARGUMENTS`."""
@@ -95,7 +114,9 @@ class _Progress:
 # ------------------------------------------------------------------------------ init
 
 
-def init(app: App, address: Address, request: Request, *, context: str, data_path_port: int) -> None:
+def init(
+    app: App, address: Address, request: Request, *, context: str, data_path_port: int
+) -> Result[InitializedServer]:
     """Create a cluster on the server unless it already manages one, and switch to a context for that cluster."""
     context = context or re.sub(r"[^a-zA-Z0-9_.+-]", "-", address.host).strip("-_")
     is_new_context = _check_context(context, address)
@@ -132,17 +153,20 @@ def init(app: App, address: Address, request: Request, *, context: str, data_pat
     app.host, app.context = "", context
     info, unlock_key = app.run(_summary)
     if job.title:
-        click.echo(
-            f"Swarm initialized: {address.host} ({info.node_id}) is now a manager, at {info.node_addr}."
-        )
+        message = f"Swarm initialized: {address.host} ({info.node_id}) is now a manager, at {info.node_addr}."
     else:
-        click.echo(f"{address.host} ({info.node_id}) already manages a cluster.")
+        message = f"{address.host} ({info.node_id}) already manages a cluster."
+    lines = [message]
     if job.title and info.cluster is not None:
-        click.echo(pool_hint(info.cluster.spec.default_address_pool))
-    click.echo(f'The current context is now "{context}". To add a node: pyswarm node add ssh://USER@HOST')
-    _advise_on_firewalls([job], request, needed)
-    if unlock_key and "--autolock" in request.flags:
-        click.echo(UNLOCK_HINT.format(key=unlock_key))
+        lines.append(pool_hint(info.cluster.spec.default_address_pool))
+    lines.append(f'The current context is now "{context}". To add a node: pyswarm node add ssh://USER@HOST')
+    shown_key = unlock_key if unlock_key and "--autolock" in request.flags else None
+    if shown_key:
+        lines.append(UNLOCK_HINT.format(key=shown_key))
+    data = InitializedServer(
+        node_id=info.node_id, address=info.node_addr, context=context, unlock_key=shown_key
+    )
+    return Result(message, data, "\n".join(lines), notes=_advise_on_firewalls([job], request, needed))
 
 
 async def _summary(client: Client) -> tuple[InfoResponse, str]:
@@ -230,7 +254,7 @@ async def _describe(client: Client) -> _Cluster:
     return _Cluster(await client.info(), await client.join_tokens(), await client.nodes())
 
 
-def add_nodes(app: App, addresses: Sequence[Address], role: str, request: Request) -> None:
+def add_nodes(app: App, addresses: Sequence[Address], role: str, request: Request) -> Result[AddedNodes]:
     """Join the servers to the selected cluster. Servers that are already its nodes are repaired, if necessary."""
     addresses = [*dict.fromkeys(addresses)]
     for flag in (
@@ -270,16 +294,19 @@ def add_nodes(app: App, addresses: Sequence[Address], role: str, request: Reques
         problems += [f"{address}: {problem}" for problem in found]
     _raise_for_problems(problems)
     needed = firewall.ports(request.manager_ports, cluster.data_path_port)
-    _advise_on_firewalls(jobs, request, needed)
+    for line in _advise_on_firewalls(jobs, request, needed):
+        warn(line)
 
     def added(job: _Job) -> None:
         member = job.facts.member or _probe(job.server, request, ()).member
         assert member is not None, "the job has succeeded"
         logins[member.node_id] = str(job.server.address)
+        nodes.append(AddedNode(host=job.server.address.host, node_id=member.node_id, role=member.role))
         outcome = "joined the cluster" if job.title else "is already in the cluster"
         click.echo(f"{job.server.address.host} ({member.node_id}) {outcome} as a {member.role}.")
 
     logins: dict[str, str] = {}
+    nodes: list[AddedNode] = []
     roles = {job.facts.member.role if job.facts.member else role for job in jobs}
     try:
         # Raft admits one new member at a time, and needs its quorum while a manager restarts.
@@ -289,6 +316,7 @@ def add_nodes(app: App, addresses: Sequence[Address], role: str, request: Reques
     finally:
         _store_ssh_addresses(app, logins)
     app.run(lambda client: _check_paths(client, {*logins} - {node.id for node in cluster.nodes}))
+    return Result(f"In the cluster: {', '.join(node['host'] for node in nodes)}", AddedNodes(nodes=nodes), "")
 
 
 def _best_pair(manager: Sequence[tuple[str, str]], facts: Facts) -> tuple[str, str]:
@@ -333,7 +361,7 @@ async def _check_paths(client: Client, new: set[str]) -> None:
             for line in (*paths.lines(node_id), *paths.speed_notes(node_id)):
                 warn(f"{paths.names[node_id]}: {line}")
         for finding in findings:
-            warn(": ".join(filter(None, ("warning", finding.text, finding.remedy))))
+            show_warning(": ".join(filter(None, (finding.text, finding.remedy))))
         if cut_off := [node_id for node_id in new if paths.is_cut_off(node_id)]:
             raise tunnels.cut_off_error(paths.listed(cut_off))
 
@@ -452,10 +480,13 @@ def _provision_server(
         connection.log_in_again(address)  # the new group applies only to a new login
 
 
-def _advise_on_firewalls(jobs: Sequence[_Job], request: Request, needed: Sequence[firewall.Port]) -> None:
-    """Tell the user which ports must be open between the nodes, unless `--open-firewall` opens them everywhere."""
+def _advise_on_firewalls(
+    jobs: Sequence[_Job], request: Request, needed: Sequence[firewall.Port]
+) -> list[str]:
+    """Return lines on the ports that must be open between the nodes, unless `--open-firewall` opens them everywhere."""
+    lines: list[str] = []
     if not request.open_to or not all(job.facts.firewall for job in jobs):
-        warn(f"Firewalls must let the nodes reach each other on {', '.join(map(str, needed))}.")
+        lines.append(f"Firewalls must let the nodes reach each other on {', '.join(map(str, needed))}.")
     for job in jobs:
-        for line in firewall.advice(job.facts, job.server.address.host, opened=bool(request.open_to)):
-            warn(line)
+        lines += firewall.advice(job.facts, job.server.address.host, opened=bool(request.open_to))
+    return lines

@@ -3,11 +3,16 @@
 import functools
 import sys
 from collections.abc import Callable
+lazy import json
+lazy import subprocess
 
 import click
 
 from cli.app import current_app
-from pyswarm.errors import Invalid
+from cli.lazy import find_invocation
+from cli.output.answers import emit
+from cli.reply import wants_json
+from pyswarm.errors import Fatal, Invalid
 lazy from cli.ssh.options import given_arguments, given_flags
 lazy from pyswarm.contexts.ssh import connection
 lazy from pyswarm.contexts.ssh.address import Address, parse_list
@@ -40,8 +45,12 @@ def on_selected_machine[**P, T](command: Callable[P, T]) -> Callable[P, T]:
         ctx, addresses = click.get_current_context(), parse_list(host)
         if len(addresses) > 1:
             raise Invalid(f"{ctx.command_path} acts on one machine: give --host one address")
-        arguments = [ctx.command.name or "", *given_flags(without=()), *given_arguments()]
-        raise click.exceptions.Exit(_run(addresses[0], arguments))
+        words = [*find_invocation(ctx).path.split(), *given_flags(without=())]
+        if wants_json():
+            code = _relay_answer(addresses[0], [*words, "--format=json", *given_arguments()])
+        else:
+            code = _run(addresses[0], [*words, *given_arguments()])
+        raise click.exceptions.Exit(code)  # the server's command has rendered its result
 
     return callback
 
@@ -53,4 +62,20 @@ def _run(address: Address, arguments: list[str]) -> int:
     """
 
     terminal = sys.stdin.isatty() and sys.stdout.isatty()
-    return connection.attach(address, ["sh", "-c", _AS_ROOT, "sh", *arguments], terminal=terminal)
+    return connection.attach(address, ["sh", "-c", _AS_ROOT, "sh", *arguments], terminal=terminal).returncode
+
+
+def _relay_answer(address: Address, arguments: list[str]) -> int:
+    """Like `_run`, for a command that answers in JSON. Its next steps get the server's address."""
+    done = connection.attach(address, ["sh", "-c", _AS_ROOT, "sh", *arguments], stdout=subprocess.PIPE)
+    try:
+        answer = json.loads(done.stdout.splitlines()[-1])  # a login script may have printed before it
+    except IndexError, ValueError:
+        raise Fatal(
+            f"{address} has not answered in JSON, which needs root and pyswarm 0.11 or later there: "
+            "see standard error"
+        ) from None
+    for step in answer["next"]:
+        step["command"].insert(1, f"--host={address}")
+    emit([answer])
+    return done.returncode

@@ -109,16 +109,18 @@ def run(address: Address, command: Sequence[str], stdin: bytes = b"") -> subproc
     return subprocess.CompletedProcess(command, process.returncode, output, errors)
 
 
-def attach(address: Address, command: Sequence[str], *, terminal: bool) -> int:
-    """Run a command on the server with this process's standard streams, and return its exit code."""
+def attach(
+    address: Address, command: Sequence[str], *, terminal: bool = False, stdout: int | None = None
+) -> subprocess.CompletedProcess[str]:
+    """Run a command on the server with this process's standard streams, unless `stdout` is a pipe."""
     line = [*_command_line(address, *(["-t"] if terminal else [])), shlex.join(command)]
     try:
-        code = subprocess.call(line)
+        done = subprocess.run(line, stdout=stdout, text=True, errors="replace", check=False)
     except FileNotFoundError:
         raise _missing_program(line[0]) from None
-    if code == SSH_FAILED:
+    if done.returncode == SSH_FAILED:
         raise failure(address, "")
-    return code
+    return done
 
 
 def _missing_program(program: str) -> MissingProgram:

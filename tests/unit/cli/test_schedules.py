@@ -2,7 +2,7 @@
 
 import json
 
-from cli.commands.top import Watch
+from cli.commands.top import Watch, format_sample
 from tests.unit.stack_releases import NODES, service, write
 
 YEARLY = {"x-pyswarm": {"schedule": "0 3 1 7 *"}}
@@ -45,7 +45,7 @@ def test_a_release_that_removes_a_paused_job_warns(swarm, project):
 def test_top_shows_the_state_of_a_scheduled_job(swarm, project):
     deploy(swarm, project, 1)
     services = swarm.objects(lambda view: list(view.services()))
-    assert Watch().text(NODES, services, [], [], 50).splitlines()[-1].split()[:2] == [
+    assert format_sample(Watch().sample(NODES, services, [], []), 50).splitlines()[-1].split()[:2] == [
         "shop_dump",
         "scheduled",
     ]
