@@ -243,7 +243,7 @@ def test_no_cluster(shared: Cluster, tmp_path: Path) -> None:
     assert code == 1
     assert "is this node in a cluster? Create one with `pyswarm init`" in error
     code, error = run(non_node_environment(shared, tmp_path), "leave", "--force")
-    assert code == 1
+    assert code == 6
     assert "this node is not part of a cluster" in error
     assert list(tmp_path.iterdir()) == []
 

@@ -80,7 +80,10 @@ def test_a_users_context_and_session_are_limited_by_their_role(shared: Cluster, 
     assert remote_cli(home, "node", "ls", "-q").stdout.split() == [shared.config.node_id]
     for command in (("secret", "create", "s", str(file)), ("join-token", "worker"), ("user", "ls")):
         refused = remote_cli(home, *command)
-        assert refused.returncode == 1 and "this requires the" in refused.stderr, (command, refused)
+        assert (
+            refused.returncode == (1 if command[0] == "secret" else 5)
+            and "this requires the" in refused.stderr
+        ), (command, refused)
 
     # outside the ephemeral range, so no other connection takes it meanwhile
     port = shared.config.ports.join + 9

@@ -307,7 +307,7 @@ def test_an_operator_fills_a_new_stack_whose_init_script_is_still_running(shared
 
     assert result.returncode == 0, result.stderr
     assert shell(shared, f"{as_operator} database dump staging_db").returncode == 0
-    assert shell(shared, f"{as_operator} database dump shop_db").returncode == 1
+    assert shell(shared, f"{as_operator} database dump shop_db").returncode == 5
     shared.cli("user", "rm", "dana")
     assert staging.query(NAMES, user="app", password="own", database="postgres") == LOADED
 

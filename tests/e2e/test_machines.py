@@ -117,7 +117,7 @@ def test_joining_where_no_manager_listens_says_so(swarm: LabCluster) -> None:
     stranger = swarm.lab.machine("w3")
     *arguments, _ = swarm.lab.join_arguments(stranger)
     result = stranger.exec("pyswarm", "join", *arguments, f"{stranger.address}:2377")
-    assert result.returncode == 1
+    assert result.returncode == 7
     assert f"cannot reach a manager at {stranger.address}:2377" in result.stderr
     assert not stranger.state.exists()
 
@@ -563,7 +563,7 @@ def test_a_slot_moves_with_its_volume(swarm: LabCluster, tmp_path: Path) -> None
         assert swarm.cli("exec", "st_db.2", "ls", "/data") == ""
 
         refused = swarm.lab.machine(home).exec("pyswarm", "leave")
-        assert refused.returncode == 1 and "only copy of volume st_data.1" in refused.stderr
+        assert refused.returncode == 4 and "only copy of volume st_data.1" in refused.stderr
 
         swarm.cli("node", "update", "--availability", "drain", "--wait", home)
         homes = {volume.spec.name: volume.node_id for volume in swarm.ask(lambda client: client.volumes())}

@@ -96,7 +96,7 @@ def healthy(swarm: LabCluster, *names: str) -> None:
 
 def no_quorum_refusal(machine: Machine, *command: str) -> str:
     result = machine.exec("pyswarm", *command)
-    assert result.returncode == 1, result.stdout
+    assert result.returncode == (4 if command[0] == "leave" else 1), result.stdout
     return result.stderr
 
 
@@ -357,7 +357,7 @@ def test_a_manager_leaves_and_joins_again(swarm: LabCluster) -> None:
     machine = others(swarm, first)[0]
     rest = sorted(m.name for m in others(swarm, machine))
     refused = machine.exec("pyswarm", "leave")
-    assert refused.returncode == 1
+    assert refused.returncode == 4
     assert "Removing it leaves 2 managers out of 3" in refused.stderr
     machine.pyswarm("leave", "--force")
     assert machine.processes() == []

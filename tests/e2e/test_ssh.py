@@ -38,7 +38,7 @@ def site() -> Iterator[Site]:
 def test_three_commands_lead_from_an_ssh_key_to_a_served_page(site: Site) -> None:
     first, second = site.servers
     before = traces(second)
-    assert "Host key verification failed" in site.pyswarm("init ssh://root@stranger", code=1)
+    assert "Host key verification failed" in site.pyswarm("init ssh://root@stranger", code=7)
 
     cut = site.cut_at("Installing pyswarm", "init ssh://root@server1")
     assert "run this command again" in cut
@@ -46,7 +46,7 @@ def test_three_commands_lead_from_an_ssh_key_to_a_served_page(site: Site) -> Non
     assert first.run("/usr/local/bin/pyswarm", "--version").split()[-1] == __version__
     assert site.pyswarm("context show") == "server1\n"
 
-    assert "sudo refused ann" in site.pyswarm(ADD, input="wrong\n", code=1)
+    assert "sudo refused ann" in site.pyswarm(ADD, input="wrong\n", code=5)
     assert traces(second) == before
     added = site.pyswarm(ADD, input=f"{PASSWORD}\n")
     assert "joined the cluster as a worker" in added

@@ -114,7 +114,7 @@ def test_a_client_upgrades_its_cluster_over_ssh(site: Site, wheels: Path, instal
     assert f"server1: upgraded to {SECOND}" in laptop.run("pyswarm upgrade")
     server.run("/usr/lib/pyswarm/bin/python", "-c", "import first_library")
 
-    assert f"pathspec 'v{THIRD}' did not match" in laptop.run(f"pyswarm upgrade {THIRD}", code=1)
+    assert f"pathspec 'v{THIRD}' did not match" in laptop.run(f"pyswarm upgrade {THIRD}", code=6)
     write_release(laptop.source, THIRD, second)
     laptop.publish(THIRD)
     assert f"server1: upgraded to {THIRD}" in laptop.run(f"pyswarm upgrade {THIRD}")

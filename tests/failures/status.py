@@ -12,7 +12,7 @@ def parse_findings(code: int, output: str) -> list[Finding]:
     """Return what the command has found. Its output may have warnings around the JSON."""
     if code != 0:
         return [Finding(None, "status fails", " ".join(output.split()))]
-    overview, _ = json.JSONDecoder().raw_decode(output, output.index("{\n"))
+    overview, _ = json.JSONDecoder().raw_decode(output, output.index('{"outcome"'))
     findings = [
         Finding(None, problem["about"], problem["cause"])
         for problem in overview["problems"]

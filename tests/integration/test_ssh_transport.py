@@ -102,6 +102,16 @@ def test_a_command_for_one_machine_runs_on_the_server_with_its_flags_and_argumen
     ran = servers.pyswarm("-H", servers.url(1), *line, code=3).stdout.splitlines()
     flags = ["--apply", "--output=my stacks", "--timeout=60.000000s"]
     assert ran == ["Welcome", "migrate", *flags, "--", "shop", "blog"]
+    assert (
+        json.loads(servers.pyswarm("-H", servers.url(1), *line, "--format=json", code=1).stdout)["code"]
+        == "fatal"
+    )
+    answer = json.dumps({"next": [{"command": ["pyswarm", "status"]}]})
+    program.write_text(
+        f"#!/bin/sh\n[ $1 = --version ] || {{ [ $2 = --format=json ] && echo '{answer}'; exit 4; }}\n"
+    )
+    relayed = json.loads(servers.pyswarm("-H", servers.url(1), "leave", "--format=json", code=4).stdout)
+    assert relayed["next"] == [{"command": ["pyswarm", f"--host={servers.url(1)}", "status"]}]
     program.write_text("#!/missing/python\n")
     assert "pyswarm does not run on" in servers.pyswarm("-H", servers.url(1), *line, code=1).stderr
 

@@ -62,7 +62,7 @@ class Shop:
     def listing(self) -> list[dict[str, str]]:
         result = self.swarm("stack", "backups", "shop", "--format", "json")
         assert "cannot be listed" not in result.stderr
-        return list(map(json.loads, result.stdout.splitlines()))
+        return json.loads(result.stdout)["items"]
 
 
 @pytest.fixture

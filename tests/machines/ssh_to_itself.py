@@ -48,7 +48,7 @@ def test_the_servers_scripts_install_deploy_and_back_up(tmp_path, monkeypatch):
     init += ("--cgroup-parent", f"/pyswarm-ssh{LANE}")
     installed = "/usr/local/bin/pyswarm"
 
-    assert "sudo refused ann" in output(*init, input="wrong\n", code=1)
+    assert "sudo refused ann" in output(*init, input="wrong\n", code=5)
     assert not Path("/usr/lib/pyswarm").exists()
     output(*init, input=f"{PASSWORD}\n")
     try:

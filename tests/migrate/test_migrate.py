@@ -244,7 +244,7 @@ def test_a_swarm_stack_and_a_compose_project_move_under_writes_and_come_back(sit
     plan = site.migrate("shop", "blog")
     assert "shop_data on w1" in plan and str(file) in plan and "unused secrets: unused" in plan
     print((site.directory / "stacks/shop/compose.yml").read_text())
-    assert "add --yes" in site.migrate("--apply", "shop", code=1)
+    assert "add --yes" in site.migrate("--apply", "shop", code=4)
     assert (in_docker(site, ""), site.cluster.cli("secret", "ls", "-q")) == (running, "")
 
     with database.writing(), shop.writing(), blog.writing():

@@ -9,6 +9,7 @@ from pyswarm.errors import Conflict
 from pyswarm.objects import Cluster, Node, NodeDescription, NodeReboot, NodeState, NodeStatus
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
+from tests.unit.answers import ask
 from tests.unit.cli_manager import CliManager
 
 A, B, C = (
@@ -36,6 +37,7 @@ def list_pending(view):
 def test_status_names_the_nodes_that_if_required_selects(manager):
     assert "node b: Asks for a reboot." in manager("status").stdout
     assert manager("node", "reboot", "a", "--if-required").stdout == "No node asks for a reboot.\n"
+    assert ask(manager, "node reboot a --if-required")["nodes"] == []
     with ThreadPoolExecutor() as pool:
         command = pool.submit(manager, "node", "reboot", "--all", "--if-required")
         pending = manager.wait_for(list_pending)

@@ -4,6 +4,9 @@ import os
 import subprocess
 import sys
 
+import pytest
+
+from tests.unit.answers import check_output
 from tests.unit.cli_manager import live_manager
 
 LIST_MODULES = """
@@ -49,6 +52,31 @@ def test_a_deploy_imports_only_the_modules_that_it_uses(tmp_path):
 
 def test_an_upgrade_imports_its_modules_before_it_replaces_their_files(tmp_path):
     assert "pyswarm.operations.upgrades.rolling" in imported_by(tmp_path, "upgrade", "--help")
+
+
+WITHOUT_FILES = """
+import sys
+import cli.main
+from pyswarm.operations.upgrades.rolling import UpgradeFailed
+
+def replace_files(app, work):
+    for name, module in [*sys.modules.items()]:
+        if name.partition(".")[0] in ("cli", "pyswarm") and hasattr(module, "__path__"):
+            module.__path__ = []
+    sys.stderr.isatty = lambda: True
+    raise UpgradeFailed("w1 was rolled back\\nit is broken")
+
+cli.main.App.run = replace_files
+cli.main.main()
+"""
+
+
+@pytest.mark.parametrize("format", ["text", "json"])
+def test_an_upgrade_reports_its_failure_without_importing_anything(format):
+    command = [sys.executable, "-c", WITHOUT_FILES, "upgrade", "--format", format]
+    done = subprocess.run(command, capture_output=True, text=True)
+    assert done.stderr == "Error: w1 was rolled back\nit is broken\n"
+    assert format == "text" or check_output("upgrade", done.stdout, done.returncode)["outcome"] == "failed"
 
 
 def test_the_process_ends_after_its_threads_and_exit_handlers():

@@ -13,6 +13,8 @@ from cli.commands.restore import restore
 from cli.machine.lab import Lab, isolation_defaults
 from pyswarm.errors import Invalid, NotFound, PyswarmError
 from pyswarm.host import daemons
+from tests.unit.answers import read_answer
+from tests.unit.cli_manager import Program
 
 LAB = Lab(name="lab", directory=Path("/nowhere/lab"), subnet="198.18.97.0/24", managers=2, workers=3)
 
@@ -88,6 +90,19 @@ def test_a_relative_lab_directory_becomes_absolute(tmp_path: Path, monkeypatch: 
     settings = {"name": "lab", "subnet": "198.18.97.0/24", "managers": 1, "workers": 0}
     (tmp_path / "here" / "lab.json").write_text(json.dumps(settings))
     assert Lab.load("lab", Path("here")).machines[0].state == tmp_path / "here" / "m1" / "state"
+
+
+def test_a_program_reads_the_daemons_logs(tmp_path: Path) -> None:
+    settings = {"name": "lab", "subnet": "198.18.97.0/24", "managers": 1, "workers": 0}
+    (tmp_path / "lab.json").write_text(json.dumps(settings))
+    (logs := tmp_path / "m1/state/log").mkdir(parents=True)
+    for daemon in ("agent", "manager"):
+        (logs / f"{daemon}.log").write_text(f"old\n{daemon} is up\n")
+    arguments = ["lab", "logs", f"--lab-dir={tmp_path}", "--format=json", "-n1", "m1"]
+    result = CliRunner().invoke(Program("pyswarm"), arguments)
+    read_answer("lab logs", result)
+    lines = [json.loads(line) for line in result.stdout.splitlines()]
+    assert lines == [{"daemon": daemon, "text": f"{daemon} is up"} for daemon in ("agent", "manager")]
 
 
 def test_a_machine_does_not_use_the_systemd_of_its_host(

@@ -19,7 +19,7 @@ from cli.ssh import checks, provisioning, server
 from manager.startup import voting
 from pyswarm.api import HeldImagesResponse, HeldVolume, HeldVolumesResponse
 from pyswarm.contexts.ssh.address import Address
-from pyswarm.errors import Conflict, Removed, Unavailable
+from pyswarm.errors import Conflict, Removed, Unavailable, Unconfirmed
 from pyswarm.host import nodeconfig
 
 
@@ -84,7 +84,7 @@ def test_a_purge_needs_force_unless_the_leader_can_spare_the_volumes(config, lea
     if situation == "has left":
         (config.state / "node.json").unlink()
         monkeypatch.setattr(nodeconfig, "find_state", lambda _: None)
-    with pytest.raises(Conflict, match=r"deletes volume db \(possibly the only copy\)\n.*add `--force`"):
+    with pytest.raises(Unconfirmed, match=r"deletes volume db \(possibly the only copy\)\n.*add `--force`"):
         leave()
     with pytest.raises(Left):
         leave(force=True)
@@ -130,7 +130,7 @@ def test_a_removed_manager_is_told_so(config):
     nodeconfig.record_registration_problem(
         config, nodeconfig.RegistrationProblem("was removed", lasting=True)
     )
-    with pytest.raises(Conflict, match="was removed"):
+    with pytest.raises(Unconfirmed, match="was removed"):
         leaving.leave(config.state, config.run, force=False)
 
 

@@ -8,6 +8,7 @@ import pytest
 from cli.machine import setup, source
 from cli.main import run
 from node_admin import initializing
+from tests.unit.answers import check_output
 
 GIT = {"url": "https://git.example.org/pyswarm", "vcs_info": {"vcs": "git", "commit_id": "c"}}
 
@@ -54,7 +55,9 @@ def packages(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """A list of packages that are missing until they are installed."""
     program, lacking = tmp_path / "install", tmp_path / "lacking"
     lacking.write_text("runc conmon\n")
-    program.write_text(f'#!/bin/sh\n[ "$1" = --missing ] && exec cat {lacking}\n: > {lacking}\n')
+    program.write_text(
+        f'#!/bin/sh\n[ "$1" = --missing ] && exec cat {lacking}\necho Unpacking; : > {lacking}\n'
+    )
     program.chmod(0o755)
     monkeypatch.setattr(setup, "PROGRAM", program)
     monkeypatch.setattr("os.geteuid", lambda: 0)
@@ -70,6 +73,17 @@ def test_missing_packages_are_listed_and_installed(packages: Path, capfd: pytest
     assert packages.read_text() == ""
     assert run(["setup", "--check"]) == 0
     assert "Nothing is missing" in capfd.readouterr().out
+
+
+@pytest.mark.needs("dpkg-query")
+def test_a_program_gets_only_json_and_no_question(packages, capfd) -> None:
+    def answer(*flags):
+        code = run(["setup", "--format=json", *flags])
+        return check_output("setup", capfd.readouterr().out, code)
+
+    assert answer("--check")["missing"] == ["runc", "conmon"]
+    assert answer()["outcome"] == "needs-person"
+    assert answer("--yes")["installed"] == ["runc", "conmon"]
 
 
 def test_there_is_one_list_of_packages() -> None:

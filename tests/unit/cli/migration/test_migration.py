@@ -32,6 +32,7 @@ from pyswarm.specs import (
     TaskSpec,
 )
 from tests.recorded_docker import recorded, serving
+from tests.unit.answers import read_answer
 from tests.unit.cli_manager import Program
 
 
@@ -549,6 +550,8 @@ def test_the_journal_keeps_a_record_privately_and_admits_one_run(docker: Invento
             pass
     assert journal.records() == [record]
     assert stat.S_IMODE((tmp_path / "migration/blog.json").stat().st_mode) == 0o600
+    answer = read_answer("migrate", migrate("--format=json"))
+    assert "shop" in [stack["name"] for stack in answer["planned"]] and answer["migrated"] == []
     assert "--apply blog shop` continues" in report.state_line(record)
     (tmp_path / "migration/blog.json").write_text("{")
     with pytest.raises(Fatal, match=r"blog\.json is damaged"):

@@ -9,6 +9,8 @@ import pytest
 from click.testing import CliRunner
 
 from pyswarm.contexts import context_store
+from pyswarm.objects import Finding
+from tests.unit.answers import read_answer
 from tests.unit.cli_manager import Program
 
 SHOP = """
@@ -124,3 +126,11 @@ def test_doctor_notes_missing_privileges_without_failing(monkeypatch):
     )
     assert report == "laptop: no problems"
     assert "cannot run a node here" in result.stderr and "ssh://root@server" in result.stderr
+
+
+def test_doctor_gives_a_program_each_problem_with_its_remedy(monkeypatch):
+    report = {"m1": [Finding(check="disk", text="full", remedy="prune", severe=True)], "w1": []}
+    monkeypatch.setattr("cli.commands.doctor._check_this_machine", lambda app: report)
+    answer = read_answer("doctor", pyswarm("doctor", "--format=json", code=1))
+    checks = [(check["subject"], check["status"], check["remedy"]) for check in answer["checks"]]
+    assert (answer["code"], checks) == ("unhealthy", [("m1", "severe", "prune"), ("w1", "ok", None)])
