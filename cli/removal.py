@@ -1,6 +1,5 @@
 """Tells the user what the removal of a stack has killed, and what it has kept."""
 
-import asyncio
 from collections.abc import AsyncGenerator, Collection, Sequence
 from contextlib import asynccontextmanager, suppress
 from typing import TypedDict
@@ -8,8 +7,9 @@ from typing import TypedDict
 from cli.app import current_app, show_warning, warn
 from pyswarm.errors import PyswarmError
 from pyswarm.identity.stack_names import stack_of
-from pyswarm.objects import NodeState, Preview
-from pyswarm.plumbing.concurrency import run_concurrently
+from pyswarm.objects import Node, NodeState, Preview
+from pyswarm.plumbing.concurrency import both, run_concurrently
+from pyswarm.remote.changes import changes
 from pyswarm.rules.tasks.states import ended_at
 from pyswarm.rules.tasks.stopping import describe_kill, kill_warning
 lazy from pyswarm.api import RemoveStackRequest
@@ -58,18 +58,18 @@ def show_kept(kept: Sequence[str]) -> None:
 
 async def wait_for_data(client: Client, removed: Preview) -> None:
     """Wait until the nodes that are up have deleted the preview's data, and name the nodes that still may have some."""
-    clock = current_app().clock
-    end = clock.monotonic() + _DATA_WAIT
-    while True:
-        previews = (each for record in await client.previews() for each in record.previews)
+    nodes: list[Node] = []
+    async for records, all_nodes in changes(
+        client, lambda: both(client.previews(), client.nodes()), poll=_POLL, timeout=_DATA_WAIT
+    ):
+        previews = (each for record in records for each in record.previews)
         left = next(
             (each for each in previews if each.stack == removed.stack and each.state != "active"), None
         )
         if left is None:
             return
-        nodes = [node for node in await client.nodes() if left.state != "cleared" or node.id in left.nodes]
-        if clock.monotonic() > end or not any(node.status.state == NodeState.READY for node in nodes):
-            if names := ", ".join(sorted(node.hostname_or_id for node in nodes)):
-                warn(f"note: any data of preview {removed.name} on {names} is deleted as soon as possible")
-            return
-        await asyncio.sleep(_POLL)
+        nodes = [node for node in all_nodes if left.state != "cleared" or node.id in left.nodes]
+        if not any(node.status.state == NodeState.READY for node in nodes):
+            break
+    if names := ", ".join(sorted(node.hostname_or_id for node in nodes)):
+        warn(f"note: any data of preview {removed.name} on {names} is deleted as soon as possible")

@@ -143,6 +143,7 @@ class Client:
         self.target = target
         self.consent: Consent | None = None
         self._notifiers: dict[tuple[tuple[str, str], ...], ChangeNotifier] = {}
+        self._seen_events: dict[ChangeNotifier, int] = {}
 
     @classmethod
     def local(cls, socket: Path, timeout: float = 30.0, *, at_once: bool = False) -> Self:
@@ -1016,11 +1017,17 @@ class Client:
         )
         return _single_events(self._stub.stream(methods.EVENTS, request))
 
-    async def wait_for_change(self, *filters: tuple[str, str]) -> None:
-        """Wait until objects that match these event filters may have changed. See `ChangeNotifier`."""
+    def notifier(self, *filters: tuple[str, str]) -> ChangeNotifier:
+        """Return the notifier for these event filters. All waits share its stream, until the client is closed."""
         if filters not in self._notifiers:
             self._notifiers[filters] = ChangeNotifier(lambda: self.events(filters, snapshot=True, brief=True))
-        await self._notifiers[filters].wait()
+        return self._notifiers[filters]
+
+    async def wait_for_change(self, *filters: tuple[str, str]) -> None:
+        """Wait until objects that match these event filters may have changed since the previous call returned."""
+        notifier = self.notifier(*filters)
+        await notifier.wait(self._seen_events.get(notifier, 0))
+        self._seen_events[notifier] = notifier.count
 
     def figures(self, services: Sequence[str] = ()) -> AsyncIterator[api.FiguresResponse]:
         """Stream the tasks' resource usage every few seconds, starting with the last hour's history. See

@@ -1,6 +1,5 @@
 """`pyswarm domain dns`: connects a DNS provider, and shows the records that the cluster keeps there."""
 
-import asyncio
 from dataclasses import replace
 from typing import Any, BinaryIO
 
@@ -25,6 +24,7 @@ from pyswarm.status.reasons import reason
 from pyswarm.status.wording import advice
 lazy from pyswarm.client import Client
 lazy from pyswarm.objects import Reason
+lazy from pyswarm.remote.changes import changes, read_until
 
 ADDRESSES = Layout(columns=("Node", "Address", "State"))
 NAMES = Layout(columns=("Name", "State", "Addresses"))
@@ -142,19 +142,14 @@ def _request(
 
 async def _settled(client: Client) -> DnsResponse:
     """Return the state once each name has its records or a conflict. An error may be that of the old settings."""
-    now = asyncio.get_running_loop().time
-    end = now() + WAIT
-    while True:
-        state = await client.dns()
+
+    def is_settled(state: DnsResponse) -> bool:
         states = set(map(dns_status.name_state, state.names))
-        if (
-            state.stopped
-            or not state.addresses
-            or states.isdisjoint(("pending", "failed", "stopped"))
-            or now() >= end
-        ):
-            return state
-        await asyncio.sleep(_POLL)
+        return (
+            bool(state.stopped) or not state.addresses or states.isdisjoint(("pending", "failed", "stopped"))
+        )
+
+    return await read_until(changes(client, client.dns, poll=_POLL, timeout=WAIT), is_settled)
 
 
 async def _take_over(client: Client, host: str) -> None:

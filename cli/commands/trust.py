@@ -25,6 +25,7 @@ lazy from pyswarm.host import manager_findings
 lazy from pyswarm.host.deadline import IdleDeadline
 lazy from pyswarm.host.startup import daemons_busy
 lazy from pyswarm.objects import Cluster, Node, NodeState
+lazy from pyswarm.remote.changes import changes
 lazy from pyswarm.rules.nodes.root_rotation import settled
 lazy from pyswarm.transport import pki
 
@@ -168,26 +169,22 @@ async def _root(client: Client) -> Result[RootCa]:
 
 
 async def _follow(client: Client, *, quiet: bool) -> None:
-    """Show the progress of a root CA rotation until it completes. If the managers become unavailable meanwhile, keep
-    polling, since the rotation is not cancelled by that.
-    """
+    """Show the progress of a root CA rotation until it completes."""
+
+    async def read() -> Rotation:
+        return progress(await client.cluster(), await client.nodes())
+
     last: Rotation | None = None
     drawn = 0
-    while last is None or not last.done:
-        if last is not None:
-            await client.wait_for_change(("type", "node"), ("type", "cluster"))
-        try:
-            now = progress(await client.cluster(), await client.nodes())
-        except Unavailable:
-            if last is None:
-                raise
-            continue
+    async for now in changes(client, read, ("type", "node"), ("type", "cluster")):
         if now != last and not quiet:
             text = format_rotation(now)
             if drawn and is_terminal():
                 control(sys.stdout, f"\x1b[{drawn}F\x1b[J")
             click.echo(text)
             drawn = text.count("\n") + 1
+        if now.done:
+            return
         last = now
 
 

@@ -422,8 +422,7 @@ async def wait(scope: Scope, down_project: bool, names: tuple[str, ...]) -> int:
             break
         if all(each.task.id in reported for each in members):
             break
-        await scope.wait_for_change()
-        await scope.refresh()
+        await scope.await_snapshot()
         services = _remaining(services, scope.services)
         if not services:
             break

@@ -48,6 +48,7 @@ from pyswarm.identity.stack_names import member_name
 from pyswarm.objects import Service, Task, TaskState, alive
 from pyswarm.plumbing.concurrency import Background, run_all, run_concurrently, until_first
 from pyswarm.remote import node_client
+from pyswarm.remote.changes import changes, read_until
 from pyswarm.rules.containers import capabilities
 from pyswarm.rules.stacks.generated_values import refuse_placeholders
 from pyswarm.rules.tasks.states import SELF_ENDED, wanted
@@ -247,6 +248,9 @@ async def _create(scope: Scope, spec: ServiceSpec) -> Service:
 class OneOffWatcher(Protocol):
     """Watches the task of a one-off container from `compose run`."""
 
+    filter: tuple[str, str]
+    """The filter for the events that concern the task."""
+
     async def task(self) -> Task | None:
         """Return the one-off container's task, or None if it has not been created yet.
 
@@ -254,20 +258,18 @@ class OneOffWatcher(Protocol):
         """
         ...
 
-    async def wait_for_change(self) -> None: ...
-
 
 class _ProjectWatcher:
     def __init__(self, scope: Scope, created: Service) -> None:
         self._scope = scope
         self._service = created
         self._placement = PlacementWatch(scope, [created.id])
+        [self.filter] = scope.label
 
     async def wait_until_started(self) -> None:
         """Wait until the container's process has started. Removes the container if it cannot start."""
         try:
-            while not await self._has_started():
-                await self.wait_for_change()
+            await read_until(changes(self._scope.client, self._has_started, self.filter), bool)
         except NotStarted, Unschedulable:
             with contextlib.suppress(NotFound):
                 await self._scope.client.remove("service", self._service.id)
@@ -284,9 +286,6 @@ class _ProjectWatcher:
         await scope.refresh()
         self._placement.check()
         return next((container.task for container in containers([self._service], scope.tasks)), None)
-
-    async def wait_for_change(self) -> None:
-        await self._scope.wait_for_change()
 
 
 class Foreground:
@@ -373,12 +372,15 @@ class Foreground:
             )
         return task
 
+    async def _wait_for_state(self, state: TaskState) -> Task:
+        """Return the task once it has reached the state, or a later one."""
+        tasks = changes(self._client, self._current_task, self._watcher.filter)
+        task = await read_until(tasks, lambda task: task and task.status.state >= state)
+        assert task is not None, "the wait has no timeout"
+        return task
+
     async def _work(self) -> int:
-        while True:
-            task = await self._current_task()
-            if task is not None and task.status.state >= TaskState.STARTING:
-                break
-            await self._watcher.wait_for_change()
+        task = await self._wait_for_state(TaskState.STARTING)
         self._task, self._seen_at, code = task, time.monotonic(), exit_code(task)
         if alive(task.status.state):
             async with run_concurrently(self._attach(task), self._raise_on_failure()) as (streams, failure):
@@ -409,8 +411,7 @@ class Foreground:
         """Watch the container's startup, and raise NotStarted if it fails. Then follow its task until cancelled."""
         # The job may have ended and been removed while its output is still on the way.
         with contextlib.suppress(NotFound, Unavailable):
-            while (task := await self._current_task()) is None or task.status.state < TaskState.RUNNING:
-                await self._watcher.wait_for_change()
+            await self._wait_for_state(TaskState.RUNNING)
             while True:
                 await self._refresh_task()
                 await asyncio.sleep(LINGER / 5)
@@ -440,13 +441,11 @@ class Foreground:
         `error` is the error from the failed attach. It is raised again if the container is not reported as stopped
         within a few seconds. Raises NotStarted if the container could not start at all.
         """
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(REPORTED):
-                while (task := await self._current_task()) is not None:
-                    if not alive(task.status.state):
-                        return exit_code(task)
-                    await self._watcher.wait_for_change()
-        raise error
+        tasks = changes(self._client, self._current_task, self._watcher.filter, timeout=REPORTED)
+        task = await read_until(tasks, lambda task: task is None or not alive(task.status.state))
+        if task is None or alive(task.status.state):
+            raise error
+        return exit_code(task)
 
 
 class _DetachedError(Exception):

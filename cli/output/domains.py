@@ -1,6 +1,5 @@
 """Prints the URLs of services' domains and any problems with them, and can wait until the domains are ready."""
 
-import asyncio
 from collections.abc import Callable, Iterable, Sequence
 
 import click
@@ -15,6 +14,7 @@ from pyswarm.status.notes import select_new
 lazy from pyswarm.api import Domain
 lazy from pyswarm.client import Client
 lazy from pyswarm.objects import Reason
+lazy from pyswarm.remote.changes import changes, read_until
 lazy from pyswarm.specs import ServiceSpec
 
 WAIT = 60.0
@@ -62,13 +62,9 @@ async def wait_until_settled(
     pending: Callable[[Domain], bool] = _is_pending,
 ) -> Sequence[Domain]:
     """Return the chosen domains once none is pending or being probed, or after `seconds`."""
-    now = asyncio.get_running_loop().time
-    end = now() + seconds
-    while True:
-        found = list(filter(chosen, await client.domains()))
-        if not any(map(pending, found)) or now() >= end:
-            return found
-        await asyncio.sleep(_POLL)
+    listings = changes(client, client.domains, poll=_POLL, timeout=seconds, connected=False)
+    domains = await read_until(listings, lambda domains: not any(map(pending, filter(chosen, domains))))
+    return list(filter(chosen, domains))
 
 
 async def show_addresses(

@@ -45,7 +45,7 @@ from pyswarm.operations.volumes.warnings import anonymous_volume_warnings, repor
 from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.protocol import number_of
 from pyswarm.remote import releases
-from pyswarm.remote.resuming import MAX_OUTAGE, RetryWindow
+from pyswarm.remote.changes import changes
 from pyswarm.rules.stacks.git import check_settings
 from pyswarm.rules.stacks.names import check_name
 from pyswarm.rules.stacks.repositories import (
@@ -283,17 +283,16 @@ async def _wait_for_revision(client: Client, name: str, quiet: bool) -> GitSourc
     """Wait until the managers have turned the requested git commit into a new revision of the stack, or have failed to.
     Returns the stack's `GitSource`."""
     shown = ""
-    while True:
-        source = await RetryWindow(MAX_OUTAGE).retry(lambda: client.git_source(name))
+    async for source in changes(client, lambda: client.git_source(name), poll=releases.POLL):
         if source is None:
-            raise NotFound(f"stack {name} was disconnected from its repository")
+            break
         if source.trouble or not source.requested:
             return source
         if source.preparing not in ("", shown) and not quiet:
             work = "Loading, building and rehearsing" if source.settings.rehearse else "Loading and building"
             warn(f"{work} commit {source.preparing[:7]}")
         shown = source.preparing
-        await asyncio.sleep(releases.POLL)
+    raise NotFound(f"stack {name} was disconnected from its repository")
 
 
 @click.group(cls=LazyGroup, entries={})

@@ -29,6 +29,7 @@ from pyswarm.objects import Node, Service, Task, TaskState
 from pyswarm.operations.restarting import run_job
 from pyswarm.plumbing.clock import RandomIds
 from pyswarm.plumbing.concurrency import run_concurrently
+from pyswarm.remote.changes import changes
 from pyswarm.remote.resuming import log_lines
 from pyswarm.remote.wait import NotConverged, reason_of
 from pyswarm.rules.services.convergence.deadline import ProgressDeadline
@@ -151,6 +152,7 @@ class _Watcher:
 
     def __init__(self, client: Client, job: Service) -> None:
         self._client = client
+        self.filter = stack_filter(stack_of(job))
         unpaused = job.job_status and replace(job.job_status, paused_at=0.0, rehearsed_since=0.0)
         self._job = replace(job, spec=replace(job.spec, cron=None), job_status=unpaused)
         self._deadline = ProgressDeadline(current_app().now())
@@ -192,9 +194,6 @@ class _Watcher:
         _, tasks = await self.progress()
         return next(iter(tasks), None)
 
-    async def wait_for_change(self) -> None:
-        await self._client.wait_for_change(stack_filter(stack_of(self._job)))
-
 
 async def _run_job(client: Client, job: Service) -> int:
     """Start a scheduled job's next run, print its output, and return the exit code of its failed task or else 0."""
@@ -203,14 +202,13 @@ async def _run_job(client: Client, job: Service) -> int:
     watcher, printer = _Watcher(client, job), _Printer(client)
     async with AsyncExitStack() as following:
         followed: set[str] = set()
-        while True:
-            found, tasks = await watcher.progress()
-            if found.verdict != "going":
-                break
+        results = changes(client, watcher.progress, watcher.filter)
+        found, tasks = await anext(results)
+        while found.verdict == "going":
             for id in {task.id for task in tasks if task.status.started_at} - followed:
                 followed.add(id)
                 await following.enter_async_context(run_concurrently(printer.print(id, follow=True)))
-            await watcher.wait_for_change()
+            found, tasks = await anext(results)
     for task in tasks:
         await printer.print(task.id, follow=False)
     if found.verdict == "stable":

@@ -8,6 +8,7 @@ import os
 from collections.abc import AsyncGenerator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 
 from compose.convert import StackSpecs
@@ -23,6 +24,7 @@ from pyswarm.objects import Node, Service, Volume
 from pyswarm.operations.volumes.copies import copies_of
 from pyswarm.plumbing.concurrency import unbroken
 from pyswarm.remote import node_client
+from pyswarm.remote.changes import changes
 from pyswarm.rules.tasks.states import holds_resources, wanted
 from pyswarm.rules.tasks.stopping import stop_time
 from pyswarm.specs import VolumeSpec
@@ -194,14 +196,13 @@ class _Copier:
                 self._stopped.append(service)
                 await self._client.amend(service, lambda spec: replace(spec, stopped=True))
         ids = {service.id for service in services if service.spec.mode.kind != "global"}
-        tasks = [task for task in await self._client.tasks(self._stack_filter) if task.service_id in ids]
+        read = partial(self._client.tasks, self._stack_filter)
+        tasks = [task for task in await read() if task.service_id in ids]
         try:
             async with asyncio.timeout(_STOP_TIMEOUT + max(map(stop_time, tasks), default=0.0)):
-                while any(
-                    task.service_id in ids and holds_resources(task)
-                    for task in await self._client.tasks(self._stack_filter)
-                ):
-                    await self._client.wait_for_change(("type", "task"))
+                async for tasks in changes(self._client, read, ("type", "task")):
+                    if not any(task.service_id in ids and holds_resources(task) for task in tasks):
+                        break
         except TimeoutError:
             raise Unavailable("the services did not stop for the copy: see `pyswarm stack ps`") from None
 

@@ -93,8 +93,7 @@ class Watcher:
 
     async def _wait_for_start(self, names: Sequence[str]) -> None:
         while any(self._is_starting(name) for name in names):
-            await self._scope.wait_for_change()
-            await self._scope.refresh()
+            await self._scope.await_snapshot()
 
     async def _act(self, work: PendingActions) -> None:
         if self._scope.options.dry_run:

@@ -1,6 +1,5 @@
 """Waits for the services of a restored cluster, and explains why some do not run."""
 
-import asyncio
 import shlex
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
@@ -9,6 +8,7 @@ from pyswarm.diagnosis import explanations
 from pyswarm.objects import Node, Service, Volume
 from pyswarm.objects.anonymous_volumes import clean_path, is_within
 from pyswarm.plumbing.clock import Clock
+from pyswarm.remote.changes import changes, read_until
 from pyswarm.rules.backups.image_rules import images_of
 from pyswarm.rules.data.mounts import is_machine_path
 from pyswarm.rules.services.convergence.deadline import BLOCKED_TIMEOUT
@@ -76,17 +76,18 @@ def patience(cluster: explanations.Snapshot, missing: Collection[str]) -> float 
 
 async def wait(client: Client, clock: Clock, local: Node, timeout: float) -> explanations.Snapshot:
     """Wait until every service runs or needs the user's help, for at most `timeout` seconds."""
-    started = active = clock.monotonic()
-    while True:
-        cluster, now = await snapshot(client, clock.now()), clock.monotonic()
+    active = clock.monotonic()
+
+    def has_settled(cluster: explanations.Snapshot) -> bool:
+        nonlocal active
         seconds = patience(cluster, missing_images(cluster, local.id))
         if seconds is None:
-            active = now
-        elif not unconverged(cluster):
-            seconds = RUNNING_SETTLE
-        if now - started >= timeout or (seconds is not None and now - active >= seconds):
-            return cluster
-        await asyncio.sleep(POLL)
+            active = clock.monotonic()
+            return False
+        return clock.monotonic() - active >= (seconds if unconverged(cluster) else RUNNING_SETTLE)
+
+    snapshots = changes(client, lambda: snapshot(client, clock.now()), poll=POLL, timeout=timeout)
+    return await read_until(snapshots, has_settled)
 
 
 def problems(

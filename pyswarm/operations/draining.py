@@ -1,9 +1,9 @@
 """Drains a node, and waits until the drain is complete."""
 
-import asyncio
 import contextlib
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 
 from pyswarm.api import HeldVolumesResponse, Withdrawal
 from pyswarm.errors import Conflict, PermissionDenied
@@ -19,6 +19,7 @@ from pyswarm.operations.events import (
     ignore,
 )
 from pyswarm.plumbing.clock import Clock, SystemClock
+from pyswarm.remote.changes import changes, read_until
 from pyswarm.rules.domains.dns_status import withdrawal
 from pyswarm.rules.nodes.drains import describe_problems, list_replacements
 from pyswarm.rules.nodes.held_images import name_images
@@ -94,7 +95,7 @@ async def wait_until_drained(
     with contextlib.suppress(PermissionDenied):  # a viewer may follow a drain without these checks
         warnings += await _wait_for_images(client, node, on_event)
         if outcome.has_replacements:
-            warnings += await _wait_for_routes(client, node.id, on_event, clock)
+            warnings += await _wait_for_routes(client, node.id, on_event)
 
     async def dns_progress() -> Withdrawal:
         state = await client.dns()
@@ -108,7 +109,8 @@ async def wait_until_drained(
 
 async def _wait_until_replaced(client: Client, node_id: str, on_event: OnDrainEvent) -> _Outcome:
     """Wait until nothing more leaves the node, and no replacement is starting."""
-    while True:
+
+    async def check() -> _Outcome | None:
         # Tasks are read before volumes: a task's end can start the move of its volume, which must not be missed.
         tasks, node, services = await client.tasks(), await client.get(Node, node_id), await client.services()
         held = held_volumes(node, await client.nodes(), await client.volumes(), services, tasks)
@@ -130,7 +132,12 @@ async def _wait_until_replaced(client: Client, node_id: str, on_event: OnDrainEv
         else:
             explanation = [str(_explain_held_volumes(node, held))] if held.volumes else []
             return _Outcome(replacements, drain.has_replacements, explanation)
-        await asyncio.sleep(POLL_INTERVAL)
+        return None
+
+    # On a busy cluster, events would have this read all tasks many times a second.
+    outcome = await read_until(changes(client, check, poll=POLL_INTERVAL), bool)
+    assert outcome is not None, "the wait has no timeout"
+    return outcome
 
 
 async def _list_kills(client: Client, node_id: str, since: float) -> list[str]:
@@ -141,27 +148,26 @@ async def _list_kills(client: Client, node_id: str, since: float) -> list[str]:
 
 
 async def _wait_for_images(client: Client, node: Node, on_event: OnDrainEvent) -> list[str]:
-    while (held := await client.held_images(node.id)).copying:
-        on_event(CopyingImages(held.copying))
-        await asyncio.sleep(POLL_INTERVAL)
-    if not held.staying:
-        return []
-    return [f"{node.hostname_or_id} still has the only copy of {name_images(held.staying)}"]
-
-
-async def _wait_for_routes(client: Client, node_id: str, on_event: OnDrainEvent, clock: Clock) -> list[str]:
-    deadline = clock.monotonic() + ROUTES_TIMEOUT
-    unconfirmed = set(await client.confirm_routes()) - {node_id}
-    while unconfirmed:
-        hostnames = sorted(node.hostname_or_id for node in await client.nodes() if node.id in unconfirmed)
-        if clock.monotonic() >= deadline:
-            return [
-                f"{name} may not route to the moved services: see `pyswarm why {name}`" for name in hostnames
-            ]
-        on_event(ApplyingRoutes(hostnames))
-        await asyncio.sleep(POLL_INTERVAL)
-        unconfirmed.intersection_update(await client.confirm_routes())
+    async for held in changes(client, partial(client.held_images, node.id), poll=POLL_INTERVAL):
+        if held.copying:
+            on_event(CopyingImages(held.copying))
+        elif held.staying:
+            return [f"{node.hostname_or_id} still has the only copy of {name_images(held.staying)}"]
+        else:
+            break
     return []
+
+
+async def _wait_for_routes(client: Client, node_id: str, on_event: OnDrainEvent) -> list[str]:
+    awaited = {node.id: node.hostname_or_id for node in await client.nodes() if node.id != node_id}
+    answers = changes(client, client.confirm_routes, poll=POLL_INTERVAL, timeout=ROUTES_TIMEOUT)
+    async for unconfirmed in answers:
+        awaited = {id: name for id, name in awaited.items() if id in unconfirmed}
+        if not awaited:
+            break
+        on_event(ApplyingRoutes(sorted(awaited.values())))
+    hostnames = sorted(awaited.values())
+    return [f"{name} may not route to the moved services: see `pyswarm why {name}`" for name in hostnames]
 
 
 def _explain_held_volumes(node: Node, held: HeldVolumesResponse) -> Conflict:

@@ -3,11 +3,13 @@
 import asyncio
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
+from functools import partial
 
 from pyswarm.errors import Conflict
 from pyswarm.identity.stack_names import stack_filter
 from pyswarm.objects import Task
 from pyswarm.plumbing.clock import Clock
+from pyswarm.remote.changes import changes
 from pyswarm.rules.tasks.states import lost
 from pyswarm.rules.tasks.stopping import describe_finishing, stop_time
 lazy from pyswarm.client import Client
@@ -49,30 +51,26 @@ async def wait_until_gone(
     """Wait until the stack's services, tasks and networks are gone, or only the `services` (ids) and their tasks.
     Raises Conflict, listing what remains, after `timeout` or when a node fails to stop a container."""
     loop = asyncio.get_running_loop()
-    started_at = changed = loop.time()
+    changed = loop.time()
     before = ""
     announced: set[str] = set()
-    while True:
-        left = await _remaining(client, stack, services)
+    read = partial(_remaining, client, stack, services)
+    async for left in changes(client, read, stack_filter(stack), timeout=timeout):
         if not left.names:
-            break
+            for node in left.down:
+                warn(f"{node} is down: its tasks of {stack} will be stopped when it returns")
+            return
         now = loop.time()
         _announce_finishing(left.tasks, announced, warn, clock.now())
         if left.names != before:
             before, changed = left.names, now
-        if timeout is not None and now - started_at >= timeout:
-            raise Conflict(
-                f"stack {stack} has not been removed after {timeout:g} s; still present: {left.names}"
-            )
         if timeout is None and now - changed >= _stop_timeout(left.tasks):
             raise Conflict(
                 f"the removal of stack {stack} has made no progress for {now - changed:.0f} s; still "
                 f"present: {left.names}. The managers keep trying. Check the nodes of these tasks (`pyswarm "
                 "stack ps`), or remove an unresponsive node with `pyswarm node rm --force`"
             )
-        await client.wait_for_change(stack_filter(stack))
-    for node in left.down:
-        warn(f"{node} is down: its tasks of {stack} will be stopped when it returns")
+    raise Conflict(f"stack {stack} has not been removed after {timeout:g} s; still present: {before}")
 
 
 def _announce_finishing(

@@ -1,12 +1,12 @@
 """Waits until a stack's revision has succeeded or failed, and formats the error of a failed one."""
 
-import asyncio
 from collections.abc import Callable, Sequence
+from functools import partial
 
 from pyswarm.errors import NotFound
 from pyswarm.objects import StackRevision
 from pyswarm.plumbing.printable import plain_lines
-from pyswarm.remote.resuming import MAX_OUTAGE, RetryWindow
+from pyswarm.remote.changes import changes
 from pyswarm.rules.stacks.failed_releases import failure_text, output_origin
 from pyswarm.rules.stacks.revisions import in_progress
 lazy from pyswarm.client import Client
@@ -19,14 +19,13 @@ async def until(
     client: Client, stack: str, number: int, reached: Callable[[StackRevision], bool]
 ) -> StackRevision:
     """Return the revision once it meets the condition. Raises NotFound if it is removed first."""
-    while True:
-        revisions = await RetryWindow(MAX_OUTAGE).retry(lambda: client.revisions(stack))
+    async for revisions in changes(client, partial(client.revisions, stack), poll=POLL):
         revision = next((revision for revision in revisions if revision.number == number), None)
         if revision is None:
-            raise NotFound(f"revision {number} of stack {stack} was removed")
+            break
         if reached(revision):
             return revision
-        await asyncio.sleep(POLL)
+    raise NotFound(f"revision {number} of stack {stack} was removed")
 
 
 async def outcome(client: Client, stack: str, number: int) -> StackRevision:

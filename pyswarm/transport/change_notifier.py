@@ -15,7 +15,7 @@ that it waits for can become true just because time passes, and the event stream
 
 
 class ChangeNotifier:
-    """Listens for cluster events in the background until it is closed. Each event wakes the caller of `wait`."""
+    """Listens for cluster events in the background until it is closed. Each event wakes all callers of `wait`."""
 
     def __init__(self, events: Callable[[], AsyncIterator[object]]) -> None:
         """Start listening in the background. `events` is a function that opens a stream of cluster events.
@@ -23,6 +23,8 @@ class ChangeNotifier:
         Each stream must send one event as soon as it is opened. That wakes the caller of `wait`, so that it notices
         changes that were made while no stream was open.
         """
+        self.count = 0
+        """The number of events so far."""
         self._changed = asyncio.Event()
         self._listening = Background()
         self._listening.start(self._listen(events), "news")
@@ -31,16 +33,18 @@ class ChangeNotifier:
         while True:
             with suppress(PyswarmError):  # the caller's own poll reports the same error
                 async for _ in events():
+                    self.count += 1
                     self._changed.set()
+                    self._changed.clear()
             await asyncio.sleep(LATEST)
 
-    async def wait(self) -> None:
-        """Wait until something may have changed since the previous call returned."""
+    async def wait(self, seen: int) -> None:
+        """Wait until something may have changed since `count` was `seen`."""
         with suppress(TimeoutError):
             async with asyncio.timeout(LATEST):
                 await asyncio.sleep(SOONEST)
-                await self._changed.wait()
-        self._changed.clear()
+                if self.count == seen:
+                    await self._changed.wait()
 
     async def close(self) -> None:
         await self._listening.end()

@@ -1,9 +1,9 @@
 """Backs up a volume or the whole cluster now, and waits for the outcome."""
 
-import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 
 from pyswarm.diagnosis.backup_protection import describe_left_out
 from pyswarm.errors import Conflict, NotFound, PyswarmError
@@ -16,9 +16,10 @@ from pyswarm.operations.backups.fetch_protection import fetch_protection
 from pyswarm.operations.backups.progress import follow_group
 from pyswarm.operations.events import ignore
 from pyswarm.plumbing.clock import Clock, SystemClock
-from pyswarm.plumbing.concurrency import run_concurrently
+from pyswarm.plumbing.concurrency import both, run_concurrently
 from pyswarm.plumbing.grouping import group_by
 from pyswarm.remote import node_client
+from pyswarm.remote.changes import changes
 from pyswarm.rules.backups.image_rules import pending_images
 from pyswarm.rules.volumes.backup_rules import backup_settings
 from pyswarm.rules.volumes.volume_owners import display_name
@@ -73,11 +74,12 @@ async def _await_backup(
     """Wait for the backup that the volume's record asks for. Meanwhile, `checks` may end the wait with an error."""
     requested, volume = volume.backups.asked, await client.get(Volume, volume.id)
     async with run_concurrently(follow_group(client, [volume], on_event)):
-        while volume.backups.tried < requested:
+        read = partial(client.get, Volume, volume.id)
+        async for volume in changes(client, read, ("type", "volume")):
+            if volume.backups.tried >= requested:
+                break
             for check in checks:
                 await check(client, volume)
-            await client.wait_for_change(("type", "volume"))
-            volume = await client.get(Volume, volume.id)
     failure = backup_failure(volume.backups)
     if failure is not None and failure.code == Code.PRUNE_FAILED:
         on_event(Notice(f"volume {display_name(volume)}: {failure.text}", "note"))
@@ -216,8 +218,11 @@ async def _failed_with(
 
 async def _image_backups(client: Client) -> Sequence[ImageBackup]:
     """Wait until the leader, which uploads images as soon as services use them, has reported on each of them."""
-    while (cluster := await client.cluster()).spec.data_backup is not None:
-        if not pending_images(cluster, await client.services()):
+    async for cluster, services in changes(
+        client, lambda: both(client.cluster(), client.services()), poll=IMAGE_POLL
+    ):
+        if cluster.spec.data_backup is None:
+            break
+        if not pending_images(cluster, services):
             return cluster.image_backups
-        await asyncio.sleep(IMAGE_POLL)
     return ()

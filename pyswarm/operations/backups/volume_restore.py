@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 
 from pyswarm.api.node_commands import Backup, ListBackups
 from pyswarm.errors import Conflict, NotFound, PyswarmError
@@ -18,6 +19,7 @@ from pyswarm.operations.volumes.copies import ReplacedData, arrived, replaced_da
 from pyswarm.plumbing.clock import Clock, SystemClock
 from pyswarm.plumbing.concurrency import run_concurrently
 from pyswarm.remote import node_client
+from pyswarm.remote.changes import changes, read_until
 from pyswarm.rules.backups.reference import LATEST, BackupReference, restore_command
 from pyswarm.rules.backups.series import is_copy, same_writer
 from pyswarm.rules.volumes.backup_rules import (
@@ -179,13 +181,13 @@ async def _find_chosen(
 
 
 async def _await_choice(client: Client, restoring: Volume) -> str | None:
-    while True:
-        current = await client.get(Volume, restoring.id)
-        if not isinstance(restore := current.operation, Restore):
-            return generation_of(current).source if current.generation != restoring.generation else None
-        if restore.backup_id:
-            return restore.backup_id
-        await client.wait_for_change(("type", "volume"))
+    current = await read_until(
+        changes(client, partial(client.get, Volume, restoring.id), ("type", "volume")),
+        lambda volume: not isinstance(volume.operation, Restore) or volume.operation.backup_id,
+    )
+    if isinstance(current.operation, Restore):
+        return current.operation.backup_id
+    return generation_of(current).source if current.generation != restoring.generation else None
 
 
 def _source_name(volume: Volume) -> str:

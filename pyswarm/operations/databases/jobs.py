@@ -1,14 +1,16 @@
 """Runs temporary containers with a database's image and settings. They have no network, so no app can reach them."""
 
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
+from functools import partial
 
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.identity.one_off import one_off
-from pyswarm.objects import Service, Task
+from pyswarm.objects import Node, Service, Task
 from pyswarm.plumbing.clock import RandomIds, SystemClock
 from pyswarm.plumbing.concurrency import within
+from pyswarm.remote.changes import changes, read_until
 from pyswarm.remote.wait import NotConverged, reason_of
 from pyswarm.rules.services.convergence.deadline import ProgressDeadline
 from pyswarm.rules.services.convergence.progress import assess
@@ -68,21 +70,24 @@ async def remove_job(client: Client, job: Service) -> None:
 
 
 async def wait_until_stopped(client: Client, service: Service) -> None:
-    while any(map(holds_resources, await client.tasks([("service", service.id)]))):
-        await client.wait_for_change(("type", "task"))
+    read = partial(client.tasks, [("service", service.id)])
+    await read_until(
+        changes(client, read, ("type", "task")), lambda tasks: not any(map(holds_resources, tasks))
+    )
 
 
 async def _wait_for_task(client: Client, job: Service) -> Task:
-    clock = SystemClock()
-    deadline = ProgressDeadline(clock.now())
-    while True:
+    async def read() -> tuple[Sequence[Task], Sequence[Node]]:
         await client.get(Service, job.id)  # raises NotFound if it was removed meanwhile
-        tasks = await client.tasks([("service", job.id)])
+        return await client.tasks([("service", job.id)]), await client.nodes()
+
+    clock, cause = SystemClock(), ""
+    deadline = ProgressDeadline(clock.now())
+    async for tasks, nodes in changes(client, read, ("type", "task")):
         if task := next(filter(running, tasks), None):
             return task
-        nodes = {node.id: node for node in await client.nodes()}
-        progress = assess(job, tasks, clock.now(), Known(nodes))
+        progress = assess(job, tasks, clock.now(), Known({node.id: node for node in nodes}))
         if progress.verdict != "going" or deadline.over([progress], [job], clock.now()):
             cause = progress.why or "; ".join(map(reason_of, progress.lagging))
-            raise NotConverged(f"a container of {job.spec.task.container.image} did not start: {cause}")
-        await client.wait_for_change(("type", "task"))
+            break
+    raise NotConverged(f"a container of {job.spec.task.container.image} did not start: {cause}")

@@ -11,6 +11,7 @@ from pyswarm.errors import Conflict, Invalid, Unavailable
 from pyswarm.objects import DatabaseFiles, MountContent, Service, Task
 from pyswarm.plumbing.clock import SystemClock
 from pyswarm.plumbing.concurrency import run_concurrently, until_first
+from pyswarm.remote.changes import changes, read_until
 from pyswarm.rules.data import engines
 from pyswarm.rules.data.contents import contents_of_service, server_contents
 from pyswarm.rules.databases.dumps.framing import DumpHeader
@@ -59,20 +60,25 @@ class Database:
 async def find_database(client: Client, name: str, *, with_sqlite: bool = False) -> Database:
     """Return the database of a service, which need not run. Raises Invalid unless its engine has tools, or is SQLite
     and that is allowed."""
-    deadline = asyncio.get_running_loop().time() + REPORT_WAIT
-    while True:
+
+    async def read() -> tuple[Service, list[Task], list[MountContent]]:
         service = await client.get(Service, name)
         wanted = await client.tasks([("service", service.id), ("desired-state", "running")])
         tasks = sorted((task for task in wanted if state(task) == "running"), key=lambda task: task.slot)
-        contents = [*contents_of_service(service), *(c for task in tasks for c in task.status.contents)]
-        if (content := choose_dumped(contents) if with_sqlite else dumpable(contents)) and content.database:
-            return Database(service=service, content=content, files=content.database, tasks=tasks)
-        is_known = any(content.database for content in contents)
-        if is_known or not any(map(_may_be_initializing, tasks)):
-            break
-        if asyncio.get_running_loop().time() > deadline:
-            break
-        await asyncio.sleep(POLL_INTERVAL)
+        return (
+            service,
+            tasks,
+            [*contents_of_service(service), *(c for task in tasks for c in task.status.contents)],
+        )
+
+    def is_reported(result: tuple[Service, list[Task], list[MountContent]]) -> bool:
+        _, tasks, contents = result
+        return any(content.database for content in contents) or not any(map(_may_be_initializing, tasks))
+
+    reports = changes(client, read, poll=POLL_INTERVAL, timeout=REPORT_WAIT, connected=False)
+    service, tasks, contents = await read_until(reports, is_reported)
+    if (content := choose_dumped(contents) if with_sqlite else dumpable(contents)) and content.database:
+        return Database(service=service, content=content, files=content.database, tasks=tasks)
     if with_sqlite and tasks and contents and not server_contents(contents):
         # A report may be ten minutes old, and the node looks again for the dump.
         files = DatabaseFiles(engine=engines.SQLITE.name)

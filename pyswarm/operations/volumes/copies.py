@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
 from pyswarm.api.node_commands import VolumeCopies
@@ -12,6 +13,7 @@ from pyswarm.errors import Conflict, PyswarmError
 from pyswarm.objects import Node, NodeState, Volume
 from pyswarm.objects.volume_operations import Load, Restore
 from pyswarm.remote import node_client
+from pyswarm.remote.changes import changes
 from pyswarm.remote.resuming import outlast_outages
 from pyswarm.rules.backups.reference import BackupReference, restore_command
 from pyswarm.rules.volumes.earlier_states import left_id
@@ -122,10 +124,12 @@ async def arrived(client: Client, volume: Volume, say: Callable[[str], object] =
             say(phase := step)
 
     advice = f"the managers continue without this command, see `pyswarm why {volume.spec.name}`"
-    while current.move is not None and current.move.since == requested.since:
+    read = partial(outlast_outages, client, lambda: client.get(Volume, volume.id), report, advice=advice)
+    report(requested.step)
+    async for current in changes(client, read, ("type", "volume")):
+        if current.move is None or current.move.since != requested.since:
+            break
         report(current.move.step)
-        await client.wait_for_change(("type", "volume"))
-        current = await outlast_outages(client, lambda: client.get(Volume, volume.id), report, advice=advice)
     is_elsewhere = current.node_id != requested.to or current.started_from
     has_old_data = volume.gets_new_data and current.generation == volume.generation
     if current.trouble or current.move is not None or is_elsewhere or has_old_data:

@@ -1,22 +1,22 @@
 """Lets the tasks of a service start without a disk that they wait for."""
 
-import asyncio
 import json
 from collections.abc import Sequence
 from dataclasses import dataclass
+from functools import partial
 
 from pyswarm.api.node_commands import VolumeCopies, WaiveDisk
 from pyswarm.errors import Conflict, Unavailable
 from pyswarm.objects import Reason, Service
 from pyswarm.plumbing.concurrency import within
 from pyswarm.remote import node_client
+from pyswarm.remote.changes import changes
 from pyswarm.rules.tasks.states import awaited_disk
 from pyswarm.rules.volumes.generations import has_data
 from pyswarm.status.codes import DiskProblem
 from pyswarm.status.risks import RiskCode
 lazy from pyswarm.client import Client
 
-POLL_PERIOD = 0.5
 TIMEOUT = 30.0
 """Seconds for which the tasks may go on reporting a wait that has been lifted."""
 
@@ -82,11 +82,9 @@ async def _give_up_volumes(client: Client, wait: DiskWait) -> None:
 
 async def _until_lifted(client: Client, service: Service, waits: Sequence[DiskWait]) -> None:
     lifted = {(wait.node_id, wait.disk) for wait in waits}
-    while True:
-        waiting = await _list_waiting(client, service)
+    async for waiting in changes(client, partial(_list_waiting, client, service), ("service", service.id)):
         if lifted.isdisjoint((node_id, cause.argument("disk")) for node_id, cause in waiting):
             return
-        await asyncio.sleep(POLL_PERIOD)
 
 
 async def _list_waiting(client: Client, service: Service) -> list[tuple[str, Reason]]:

@@ -16,7 +16,7 @@ from pyswarm.api.replacements import scratch_name
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError, Unavailable, reworded
 from pyswarm.identity.stack_names import stack_filter, stack_of
 from pyswarm.next_steps import join_advice, step
-from pyswarm.objects import PlanBasis, Reason, Service, Volume
+from pyswarm.objects import Node, PlanBasis, Reason, Service, Volume
 from pyswarm.objects.volume_operations import Load
 from pyswarm.operations.events import ignore
 from pyswarm.operations.volumes.copies import ReplacedData, replaced_data
@@ -25,6 +25,7 @@ from pyswarm.operations.volumes.starting import start_on_new_data, wait_until_se
 from pyswarm.plumbing.clock import RandomIds, SystemClock
 from pyswarm.plumbing.concurrency import run_concurrently, until_first, within
 from pyswarm.remote import node_client
+from pyswarm.remote.changes import changes
 from pyswarm.remote.resuming import outlast_outages
 from pyswarm.remote.wait import NotConverged
 from pyswarm.rules.databases.database_remedies import can_pause
@@ -302,10 +303,9 @@ class _Replacement:
             await self._send(replace(self._request, action="stop"))
         self.state = "stopped"
         self._on_event(StepBegun(Step.STOPPING))
-        while not (
-            (replacement := (await self._read_volumes())[0].replacement) and replacement.state == "open"
-        ):
-            await self._client.wait_for_change(("type", "volume"))
+        async for first, *_ in changes(self._client, self._read_volumes, ("type", "volume")):
+            if first.replacement and first.replacement.state == "open":
+                break
         if not self._replacement.fills_first:
             await fill(scratch)
         elif self._replacement.catch_up:
@@ -359,9 +359,10 @@ class _Replacement:
 
     async def _await_swaps(self) -> None:
         clock, deadline = SystemClock(), None
-        while swapping := [
-            v for v in await self._read_volumes() if v.replacement and v.replacement.id == self._request.id
-        ]:
+        async for volumes in changes(self._client, self._read_volumes, ("type", "volume")):
+            swapping = [v for v in volumes if v.replacement and v.replacement.id == self._request.id]
+            if not swapping:
+                return
             nodes = {n.id: n for n in await outlast_outages(self._client, self._client.nodes, ignore)}
             problem = next(filter(None, (describe_stuck_swap(volume, nodes) for volume in swapping)), None)
             if problem and deadline is None:
@@ -369,7 +370,6 @@ class _Replacement:
                 self._on_event(Notice(problem))
             elif problem and deadline is not None and clock.monotonic() > deadline:
                 raise Unavailable(problem)
-            await self._client.wait_for_change(("type", "volume"))
 
 
 async def _find_way_back(client: Client, places: Sequence[ReplacedData], fallback: str) -> str:
@@ -388,10 +388,13 @@ async def wait_for_replacements(client: Client, subject: Service | str, on_event
 
     One that cannot end without a lost node or a failing swap is not awaited. Raises Conflict if its client is still at
     work."""
+
+    async def read() -> tuple[dict[str, Node], Sequence[Volume]]:
+        return {node.id: node for node in await client.nodes()}, await client.volumes()
+
     first_expiry: float | None = None
-    while True:
-        nodes = {node.id: node for node in await client.nodes()}
-        own = [volume for volume in await client.volumes() if _is_replaced_for(volume, subject)]
+    async for nodes, volumes in changes(client, read, ("type", "volume"), connected=False):
+        own = [volume for volume in volumes if _is_replaced_for(volume, subject)]
         moves = [volume.move for volume in own if volume.move]
         if not moves or any(move.error or lost(nodes.get(move.to)) for move in moves):
             return
@@ -402,7 +405,6 @@ async def wait_for_replacements(client: Client, subject: Service | str, on_event
         elif expiry > first_expiry:
             name = subject if isinstance(subject, str) else subject.spec.name
             raise Conflict(f"another command is replacing the data of {name}: wait for it to finish")
-        await client.wait_for_change(("type", "volume"))
 
 
 def _is_replaced_for(volume: Volume, subject: Service | str) -> bool:

@@ -11,6 +11,7 @@ from pyswarm.operations.events import ignore
 from pyswarm.operations.volumes.events import Notice, OnEvent, Step, StepBegun
 from pyswarm.plumbing.clock import SystemClock
 from pyswarm.plumbing.concurrency import run_concurrently, until_first
+from pyswarm.remote.changes import changes, read_until
 from pyswarm.remote.resuming import outlast_outages
 from pyswarm.remote.wait import NotConverged, Unseen, Wait, converged
 from pyswarm.rules.data.mounts import database_sources
@@ -61,7 +62,9 @@ async def start_on_new_data(
 
 async def _await_scrubs(client: Client, stack: str, on_event: OnEvent) -> None:
     """Wait until the stack has no unscrubbed data. Raises NotConverged, with the output of the command that failed."""
-    while scrub := await _read_scrub(client, stack):
+    async for scrub in changes(client, partial(_read_scrub, client, stack), ("type", "volume")):
+        if not scrub:
+            return
         on_event(StepBegun(Step.SCRUBBING))
         if scrub.job:
             try:
@@ -75,7 +78,6 @@ async def _await_scrubs(client: Client, stack: str, on_event: OnEvent) -> None:
                     ) from None
         elif scrub.failure:
             raise NotConverged(scrub.failure.text)
-        await client.wait_for_change(("type", "volume"))
 
 
 async def _await_job(client: Client, name: str) -> None:
@@ -107,8 +109,9 @@ async def _read_due(client: Client, stack: str) -> dict[str, str]:
 
 
 async def _await_change(client: Client, stack: str, due: Mapping[str, str]) -> None:
-    while await _read_due(client, stack) == due:
-        await client.wait_for_change(stack_filter(stack))
+    await read_until(
+        changes(client, partial(_read_due, client, stack), stack_filter(stack)), lambda now: now != due
+    )
 
 
 async def _await_failure(client: Client, due: Mapping[str, str], on_begun: Callable[[str], object]) -> str:
