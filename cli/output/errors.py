@@ -78,7 +78,9 @@ def error_line(error: BaseException) -> str:
     """Return the line to print for an error. Docker prints template errors without a prefix."""
     if isinstance(error, InvalidTemplate):
         return str(error)
-    text = f"Error: {describe_failure(error).message}"
+    # 0.10.0's `upgrade` calls this after its files were replaced, with errors that have no `error_code`.
+    message = error_text(error) if isinstance(error, PyswarmError) else describe_failure(error).message
+    text = f"Error: {message}"
     return "\n".join(map(_wrapped, text.split("\n"))) if "\n" in text and sys.stderr.isatty() else text
 
 
