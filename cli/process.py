@@ -26,7 +26,7 @@ def run_and_exit(command: Callable[[Sequence[str]], int], args: Sequence[str]) -
     if _OUTLIVE_UPGRADES.isdisjoint(args):  # an argument of the same name costs only time
         import_lazily()
     else:
-        sys.set_lazy_imports_filter(lambda importer, *_: importer not in _RENDERERS)
+        sys.set_lazy_imports_filter(_may_defer_during_upgrade)
     code: int | None = None
 
     @atexit.register  # first, so that it runs after the handlers that the command registers
@@ -51,6 +51,10 @@ def _may_defer(importer: str | None, *_: object) -> bool:
         and importer.partition(".")[0] in _LAZY_PACKAGES
         and not importer.endswith("_pb2")
     )
+
+
+def _may_defer_during_upgrade(importer: str | None, *_: object) -> bool:
+    return importer not in _RENDERERS
 
 
 def _skip_teardown(code: int) -> None:

@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
-from pyswarm.errors import Fatal, PyswarmError, Unavailable
+from pyswarm.errors import Fatal, PermissionDenied, PyswarmError, Unavailable
 from pyswarm.host import durable, manager_findings, nodeconfig, startup, supervisor
 from pyswarm.host.deadline import IdleDeadline
 from pyswarm.host.nodeconfig import SOCKET_GROUP, NodeConfig, record_registration_problem
@@ -254,13 +254,14 @@ def bring_back(state: Path) -> bool:
     ):
         return False
     start(config)
-    with contextlib.suppress(Unavailable):
+    with contextlib.suppress(Unavailable, PermissionDenied):
         wait_up(config)
     return True
 
 
 def wait_up(config: NodeConfig) -> None:
-    """Wait until the daemons are serving. Raises Unavailable with the reason if they are not."""
+    """Wait until the daemons are serving. Raises Unavailable if they are not, and PermissionDenied if the cluster
+    rejects the node for good."""
     manages = config.role == "manager"
     sign = config.socket if manages else config.session_file
 
@@ -272,10 +273,10 @@ def wait_up(config: NodeConfig) -> None:
     failure = wait_until(config, settled, START_TIMEOUT)
     if sign.exists():
         return
-    if (found := nodeconfig.registration_problem(config)).text:
-        raise Unavailable(
-            found.text if found.lasting else f"this node is running, but no manager accepts it: {found.text}"
-        )
+    if (found := nodeconfig.registration_problem(config)).lasting:
+        raise PermissionDenied(found.text)
+    if found.text:
+        raise Unavailable(f"this node is running, but no manager accepts it: {found.text}")
     if failure:
         raise Unavailable(
             f"the daemons did not start ({failure}). Their last log lines:\n{last_log_lines(config)}"

@@ -48,9 +48,9 @@ class Project:
         assert result.returncode == 0, result.stdout + result.stderr
         return result.stdout + result.stderr
 
-    def fail(self, *arguments: str) -> str:
+    def fail(self, *arguments: str, code: int = 1) -> str:
         result = self.run(*arguments)
-        assert result.returncode == 1, result.stdout + result.stderr
+        assert result.returncode == code, result.stdout + result.stderr
         return result.stderr
 
     def upgrade_until(self, step: str) -> subprocess.Popen[str]:

@@ -139,7 +139,7 @@ def test_version_18_needs_the_other_mount_point_and_rescues_a_database_that_is_d
     assert [task.id for task in shop.cluster.running("layout_db")] == [task.id for task in tasks]
 
     shop.db["volumes"][0] = "data:/var/lib/postgresql"
-    assert "`pyswarm database upgrade layout_db`" in shop.fail("deploy")
+    assert "`pyswarm database upgrade layout_db`" in shop.fail("deploy", code=4)
     assert "`pyswarm database upgrade layout_db`" in shop.fail("deploy", *DESPITE_VERSION, "--timeout", "10s")
     assert "`pyswarm database upgrade layout_db`" in " ".join(shop.run("status").stdout.split())
     shop.succeed("database", "upgrade", "layout_db")
@@ -256,7 +256,7 @@ def test_a_compose_project_without_restart_policies_is_upgraded(make_shop, versi
     shop.succeed("compose", "down")  # only the volume still knows the old image
     shop.db["image"] = "postgres:18"
     shop.db["volumes"][0] = "data:/var/lib/postgresql"
-    assert "start the project with its old tag" in shop.fail(*UPGRADE)
+    assert "start the project with its old tag" in shop.fail(*UPGRADE, code=6)
     shop.run("compose", "up", "-d", *DESPITE_VERSION, "db")
     shop.succeed(*UPGRADE)
     shop.succeed("compose", "up", "-d")

@@ -104,7 +104,7 @@ def test_a_bad_token_is_refused_and_leaves_nothing(swarm: LabCluster, kind: str)
     before = set(swarm.nodes())
     arguments = swarm.lab.join_arguments(stranger, _tokens(swarm)[kind])
     result = stranger.exec("pyswarm", "join", *arguments)
-    assert result.returncode == 1
+    assert result.returncode == (5 if kind in ("a wrong secret", "another cluster's") else 1)
     assert "token" in result.stderr
     assert not stranger.state.exists()
     assert not stranger.run.exists()

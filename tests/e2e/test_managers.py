@@ -25,6 +25,7 @@ from pyswarm.transport.rpc import TLS, Stub, channel
 from tests.e2e.cluster import DEADLINE, until
 from tests.e2e.lab_cluster import LabCluster
 from tests.e2e.manager_roles import leader, manager_status
+from tests.unit.answers import check_output
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
@@ -356,8 +357,8 @@ def test_a_manager_leaves_and_joins_again(swarm: LabCluster) -> None:
     first = leader(swarm)
     machine = others(swarm, first)[0]
     rest = sorted(m.name for m in others(swarm, machine))
-    refused = machine.exec("pyswarm", "leave")
-    assert refused.returncode == 4
+    refused = machine.exec("pyswarm", "leave", "--format=json")
+    assert check_output("leave", refused.stdout, refused.returncode)["outcome"] == "needs-person"
     assert "Removing it leaves 2 managers out of 3" in refused.stderr
     machine.pyswarm("leave", "--force")
     assert machine.processes() == []
@@ -383,8 +384,8 @@ def test_a_dead_manager_that_was_removed_is_notified_and_joins_again(swarm: LabC
     )
     first.pyswarm("node", "rm", "--force", machine.name)
     machine.start()
-    refused = machine.exec("pyswarm", "start")
-    assert refused.returncode == 1
+    refused = machine.exec("pyswarm", "start", "--format=json")
+    assert check_output("start", refused.stdout, refused.returncode)["outcome"] == "not-allowed"
     assert "this node was removed from its cluster: run `pyswarm leave --force`" in refused.stderr
     assert machine.exec("pyswarm", "node", "ls").stderr == refused.stderr
     machine.pyswarm("leave", "--force")

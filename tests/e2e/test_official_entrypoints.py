@@ -105,7 +105,7 @@ def test_postgres_is_converted_to_another_c_library(deploy):
     assert psql(shop, "SELECT 'a' < 'B'") == "f"
 
     shop.db["image"] = "postgres:15"
-    assert "`pyswarm database upgrade sorted_db`" in shop.fail("deploy")
+    assert "`pyswarm database upgrade sorted_db`" in shop.fail("deploy", code=4)
     shop.succeed(*UPGRADE)
 
     assert psql(shop, "SELECT 'a' < 'B'") == "t"

@@ -2,7 +2,6 @@
 
 import json
 import os
-import re
 import socket
 import subprocess
 import sys
@@ -15,6 +14,7 @@ import pytest
 
 from tests.e2e.cluster import Cluster, until
 from tests.e2e.terminal_process import TerminalProcess
+from tests.unit.answers import check_output
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
@@ -115,10 +115,10 @@ def exchange(port: int, data: bytes) -> bytes:
 
 
 def test_port_forward_relays_connections_across_a_stack_restart(cluster):
-    with started(cluster, "port-forward", "daily_db", "0:7", ":80", "0:9") as process:
-        echo, web, closed = (
-            int(re.findall(rb"127.0.0.1:(\d+)", process.stdout.readline())[0]) for _ in range(3)
-        )
+    with started(cluster, "port-forward", "--format=json", "daily_db", "0:7", ":80", "0:9") as process:
+        lines = [process.stdout.readline() for _ in range(3)]
+        check_output("port-forward", b"".join(lines), 0)
+        echo, web, closed = (json.loads(line)["local_port"] for line in lines)
         with (
             socket.create_connection(("127.0.0.1", closed), 60) as refused,
             pytest.raises(ConnectionResetError),

@@ -27,6 +27,7 @@ from tests.cfssl_server import CfsslServer
 from tests.e2e.cluster import SLEEPER, Cluster, busybox_context, containers_of, until
 from tests.e2e.file_search import files_with
 from tests.e2e.lab_cluster import LabCluster
+from tests.unit.answers import check_output
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
@@ -170,7 +171,7 @@ def test_consecutive_rotations_keep_the_managers_quorum(swarm: LabCluster) -> No
 
 def unlock(machine: Machine, key: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
-        machine.argv(["pyswarm", "unlock"]),
+        machine.argv(["pyswarm", "unlock", "--format=json"]),
         env=machine.environment,
         input=f"{key}\n",
         capture_output=True,
@@ -236,7 +237,7 @@ def test_a_manager_that_was_restarted_waits_for_the_key(swarm: LabCluster) -> No
     wrong = unlock(machine, key[:-3] + ("AAA" if key[-3:] != "AAA" else "BBB"))
     assert wrong.returncode == 1
     assert is_locked(machine)
-    assert unlock(machine, key).returncode == 0
+    assert check_output("unlock", unlock(machine, key).stdout, 0)
     healthy(swarm)
     again = unlock(machine, key)
     assert (again.returncode, "is not locked" in again.stderr) == (1, True)

@@ -12,6 +12,7 @@ from tests.e2e.cluster import until
 from tests.e2e.lab_cluster import WEB, LabCluster, web_context
 from tests.e2e.protected_stack import ProtectedStack
 from tests.e2e.rolling_upgrade import current_cli
+from tests.unit.answers import check_output
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.extended, pytest.mark.timeout(1200)]
 
@@ -36,8 +37,9 @@ def test_the_group_fails_over_and_is_restored_from_its_old_backup(swarm: LabClus
     swarm.cli("volume", "backup", "app_data")
     old_backup = swarm.ask(lambda client: client.get(Volume, "app_data")).backups.snapshot
 
-    upgrade = current_cli(swarm, "upgrade", str(versions.current_wheel(tmp_path)))
+    upgrade = current_cli(swarm, "upgrade", "--format=json", str(versions.current_wheel(tmp_path)))
     assert upgrade.returncode == 0, upgrade.stdout + upgrade.stderr
+    assert "w1" in [each["node"] for each in check_output("upgrade", upgrade.stdout, 0)["upgraded"]]
     stack.check("w1", "saved")
     assert swarm.cli("volume", "ls", "--quiet").split() == ["app_data", "app_wal"], "no replica was set aside"
 

@@ -166,7 +166,7 @@ async def test_unlock_reaches_a_locked_manager_unless_it_reports_another_cluster
     server = local_server(path, Control=locked_control(cluster_id), Lock=not_locked())
     await server.start()
     try:
-        answer = await asyncio.to_thread(servers.pyswarm, "unlock", code=1)
+        answer = await asyncio.to_thread(servers.pyswarm, "unlock", code=7 if cluster_id else 1)
     finally:
         await server.stop(0)
     assert error in answer.stderr

@@ -38,7 +38,7 @@ def restore_file(shop: Project) -> None:
     names = {"shop_data": "shop_uploads", "uploads/logo.png": order}
     put_back = _command(shop, "Using a volume's backups", "--path", names)
     refusal = shop.attempt(put_back)
-    assert refusal.code == 1
+    assert refusal.code == 6
     (snapshot,) = re.findall(r"--snapshot \w+", refusal.text)
     assert order in shop.run(f"pyswarm volume files {snapshot} shop_uploads {order}")
     aftermath.restore(shop, f"{put_back} {snapshot}")

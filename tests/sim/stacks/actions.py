@@ -279,7 +279,7 @@ def exceed_role(team: Team, rng: Random):
     before = team.settings()
     commands = (f"service scale {WEB}=0", f"stack rollback {STACK}", f"stack rm {STACK}", f"service rm {WEB}")
     result = team.run(rng.choice(commands), team.peer("vera"))
-    require("role", result.code == 1 and team.settings() == before, f"a viewer got: {result.text}")
+    require("role", result.code in (1, 5) and team.settings() == before, f"a viewer got: {result.text}")
 
 
 # -------------------------------------------------------------------------------------------- scaling and jobs

@@ -40,7 +40,7 @@ class Result:
     @property
     def refused(self) -> list[str]:
         """The risks that a refusal tells the user to accept."""
-        return _list_accepted(self.text.partition("To go ahead anyway")[2]) if self.code == 1 else []
+        return _list_accepted(self.text.partition("To go ahead anyway")[2]) if self.code in (1, 4) else []
 
 
 def _list_accepted(text: str) -> list[str]:

@@ -1,5 +1,6 @@
 """How the command's process imports and ends."""
 
+import json
 import os
 import subprocess
 import sys
@@ -77,6 +78,23 @@ def test_an_upgrade_reports_its_failure_without_importing_anything(format):
     done = subprocess.run(command, capture_output=True, text=True)
     assert done.stderr == "Error: w1 was rolled back\nit is broken\n"
     assert format == "text" or check_output("upgrade", done.stdout, done.returncode)["outcome"] == "failed"
+
+
+def test_a_program_gets_the_web_uis_link_at_once(tmp_path):
+    command = [
+        sys.executable,
+        "-m",
+        "cli.main",
+        f"--run-dir={tmp_path}",
+        "--context=default",
+        "ui",
+        "--format=json",
+    ]
+    with live_manager(tmp_path), subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
+        line = process.stdout.readline()
+        process.terminate()
+    check_output("ui", line, process.returncode)
+    assert json.loads(line)["url"].startswith("http://127.0.0.1:")
 
 
 def test_the_process_ends_after_its_threads_and_exit_handlers():

@@ -104,7 +104,7 @@ def test_a_configured_cluster_that_does_not_answer_is_an_error(by, tmp_path, mon
         (tmp_path / "state_dir").symlink_to("state_dir")  # unlike mode 0700, a loop stops root too
     monkeypatch.setattr("cli.app.App._start_daemons", lambda app: None)
     options = {"host": ("--host", host), "context": ("--context", "prod")}.get(by, ())
-    result = pyswarm(*options, "stack", "plan", code=1)
+    result = pyswarm(*options, "stack", "plan", code=7)
     assert result.stdout == ""
     assert "empty cluster" not in result.stderr
 
@@ -113,7 +113,10 @@ def test_a_configured_cluster_that_does_not_answer_is_an_error(by, tmp_path, mon
     "command", ["stack deploy -d", "stack deploy --dry-run", "stack plan --build", "stack ls"]
 )
 def test_other_commands_name_init_over_ssh(command):
-    assert "pyswarm init ssh://root@server" in pyswarm(*command.split(), code=1).stderr
+    assert (
+        "pyswarm init ssh://root@server"
+        in pyswarm(*command.split(), code=1 if command == "stack ls" else 7).stderr
+    )
 
 
 def test_doctor_notes_missing_privileges_without_failing(monkeypatch):
