@@ -243,6 +243,8 @@ def _service_row(service: ServiceFigures) -> Struct:
 @click.option("--no-stream", is_flag=True, help="Print once and exit.")
 def top(name: str | None, options: tuple[str, ...], no_stream: bool) -> Result[Processes] | None:
     """Show live resource usage of nodes and services until interrupted. Given a container, show its processes."""
+    if name and name.startswith("-"):  # only options after the name are for ps
+        raise click.NoSuchOption(name, ctx=click.get_current_context())
     if name:
         return _list_processes(name=name, options=options)
     once = no_stream or not (is_terminal() or wants_json())

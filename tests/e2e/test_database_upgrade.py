@@ -124,7 +124,7 @@ def test_an_upgrade_keeps_everything_and_can_be_reverted(make_shop):
     assert shop.count_restore_points() == 2
     shop.db["image"] = "postgres:16"
     shop.assert_deploy_changes_nothing()
-    assert "no upgrade to revert" in shop.fail(*UPGRADE, "--revert")
+    assert "no upgrade to revert" in shop.fail(*UPGRADE, "--revert", code=6)
 
 
 @pytest.mark.extended

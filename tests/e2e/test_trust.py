@@ -235,7 +235,7 @@ def test_a_manager_that_was_restarted_waits_for_the_key(swarm: LabCluster) -> No
     refused = machine.exec("pyswarm", "backup", "/dev/null/backup")
     assert (refused.returncode, "is locked" in refused.stderr) == (1, True)
     wrong = unlock(machine, key[:-3] + ("AAA" if key[-3:] != "AAA" else "BBB"))
-    assert wrong.returncode == 1
+    assert wrong.returncode == 5
     assert is_locked(machine)
     assert check_output("unlock", unlock(machine, key).stdout, 0)
     healthy(swarm)
