@@ -12,6 +12,7 @@ from tests import pinned
 from tests.compose.differ import oracle
 from tests.e2e.cluster import busybox_context, until
 from tests.e2e.ssh_site import PASSWORD, Site, address_of, traces
+from tests.unit.answers import check_output
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.extended, pytest.mark.timeout(900)]
 
@@ -48,7 +49,9 @@ def test_three_commands_lead_from_an_ssh_key_to_a_served_page(site: Site) -> Non
 
     assert "sudo refused ann" in site.pyswarm(ADD, input="wrong\n", code=5)
     assert traces(second) == before
-    added = site.pyswarm(ADD, input=f"{PASSWORD}\n")
+    added = site.pyswarm(f"{ADD} --format json", input=f"{PASSWORD}\n")
+    (answer,) = (line for line in added.splitlines() if line.startswith("{"))  # among the progress lines
+    assert [node["host"] for node in check_output("node add", answer, 0)["nodes"]] == ["server2"]
     assert "joined the cluster as a worker" in added
     assert "pyswarm" in second.run("id", "-nG", "ann").split()
 
