@@ -32,8 +32,8 @@ def request_of(
     new_repository: bool,
 ) -> SetUpBackupsRequest:
     """Convert the options of `backup --to` to a request."""
-    if bool(secret) == (secret_file is not None):
-        raise click.UsageError("--to needs either --secret or --secret-file")
+    if secret and secret_file is not None:
+        raise click.UsageError("specify either --secret or --secret-file")
     if not to or every == 0:
         raise click.UsageError(
             "--to and --every cannot be empty or 0: `pyswarm backup --off` stops the backups"

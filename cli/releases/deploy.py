@@ -31,6 +31,7 @@ from pyswarm.api import DeployResponse, PlanReport, Release
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.identity.stack_names import stack_filter
 from pyswarm.rules.stacks.checkpoints import is_at_checkpoint
+from pyswarm.rules.stacks.revisions import in_progress
 lazy from cli.output.outcome import ChangedStack, Deployed, conclude, conclude_briefly
 lazy from cli.releases.git import deploy_from_git, plan_from_git
 lazy from cli.releases.offline_plan import plan_offline
@@ -159,8 +160,8 @@ git_options = option_set(
         help="With --git: the secret that holds the repository's token or SSH key.",
     ),
     click.option(
-        "--privileged",
-        is_flag=True,
+        "--privileged/--no-privileged",
+        default=False,
         help="With --git: give commits access to other stacks and to the nodes, such as bind mounts.",
     ),
 )
@@ -192,7 +193,7 @@ def _refuse_options(names: Sequence[str], problem: str) -> None:
 @click.command(cls=OwnCommand, events=lambda: WatchRound)
 @compose_options
 @git_options
-@click.option("--follow", is_flag=True, help="With --git: deploy each new commit.")
+@click.option("--follow/--no-follow", default=False, help="With --git: deploy each new commit.")
 @click.option(
     "--poll", type=DURATION, help="With --follow: how often to poll (default 1m; 0 disables polling)."
 )
@@ -200,7 +201,7 @@ def _refuse_options(names: Sequence[str], problem: str) -> None:
     "--previews",
     multiple=True,
     metavar="PATTERN",
-    help="With --follow: keep a preview of each branch that matches, such as 'feature/*'.",
+    help="With --follow: keep a preview of each branch that matches, such as 'feature/*'; '' for none.",
 )
 @preview_option
 @click.option("--watch", is_flag=True, help="Stay running, and deploy whenever the project's files change.")
@@ -211,7 +212,7 @@ def _refuse_options(names: Sequence[str], problem: str) -> None:
     help="Show what would change without changing anything. Fails if the deploy would be refused.",
 )
 @reveal_option
-@click.option("--prune", is_flag=True, help="Prune services that are no longer referenced.")
+@click.option("--prune/--no-prune", default=False, help="Prune services that are no longer referenced.")
 @click.option("-q", "--quiet", is_flag=True, help="Suppress progress output.")
 @image_options
 @click.option(
@@ -242,7 +243,7 @@ def deploy(arguments: Sequence[str], **options: Any) -> Result[Deployed] | Resul
     """Deploy a new stack or update an existing stack.
 
     Name Compose files or a project's directory, or nothing for the project in this directory. Docker's form,
-    `-c FILE STACK`, works too.
+    `-c FILE STACK`, works too. With --git, the options that you leave out keep their stored values.
     """
     sources, name = project.split_arguments(arguments, Sources.of(options))
     if not options["dry_run"]:
@@ -334,10 +335,16 @@ def _watch(sources: Sources, name: str | None, options: Mapping[str, Any]) -> No
     asyncio.run(run())
 
 
+def _deploys_changes(response: DeployResponse) -> bool:
+    """A repeated deploy changes nothing itself, but answers for the release that it has joined."""
+    revision = response.stack_revision
+    return changes_anything(response.actions) or bool(revision and in_progress(revision) and revision.changed)
+
+
 async def _conclude_deployed(
     client: Client, stack: Stack, response: DeployResponse, docker_form: bool
 ) -> Result[ChangedStack]:
-    changed, revision = changes_anything(response.actions), response.stack_revision
+    changed, revision = _deploys_changes(response), response.stack_revision
     subject = f"Stack {stack.name}" if docker_form else stack.name
     subject = f"Preview {stack.preview.name} of {stack.preview.of}" if stack.preview else subject
     headline = f"{subject} is {'deployed' if changed else 'up to date'}"
@@ -364,7 +371,7 @@ async def _conclude_accepted(
     if not waited and revision is not None and revision.state == "pre_deploy":
         first = "a checkpoint" if is_at_checkpoint(revision) else "its pre_deploy commands"
         click.echo(f"Revision {revision.number} of {stack.name} starts with {first}")
-    elif not changes_anything(response.actions):
+    elif not _deploys_changes(response):
         click.echo(f"Stack {stack.name} is up to date")
     specs = stack.specs.services
     if stack.preview:  # its domains are not those in the files
@@ -410,7 +417,9 @@ def _conclude_dry_run(report: PlanReport) -> Result[Planned]:
 @compose_options
 @git_options
 @preview_option
-@click.option("--prune", is_flag=True, help="Include the removal of services that are no longer referenced.")
+@click.option(
+    "--prune/--no-prune", default=False, help="Include the removal of services that are no longer referenced."
+)
 @click.option(
     "--format", type=click.Choice(("text", "json", "dot", "graph")), default="text", show_default=True
 )

@@ -85,7 +85,6 @@ def deploy_from_git(stack_name: str | None, options: Mapping[str, Any]) -> Resul
     async def work(client: Client) -> Result[ChangedStack]:
         request = await _connection(client, stack_name, options)
         name, settings = request.stack, request.settings
-        previous = await client.git_source(name)
         if settings.rehearse:
             await _refuse_older_managers(client)
         if will_ask():
@@ -96,15 +95,6 @@ def deploy_from_git(stack_name: str | None, options: Mapping[str, Any]) -> Resul
             click.echo(f"Stack {name} follows {settings.ref or 'the default branch'} of {settings.url}")
             if settings.previews:
                 click.echo(f"Each branch that matches {' or '.join(settings.previews)} gets a preview")
-        elif previous is not None and previous.settings.follow:
-            show_warning(
-                f"stack {name} no longer follows {previous.settings.url}, because --follow was not given"
-            )
-        if dropped := sorted({*(previous.settings.previews if previous else ())} - {*settings.previews}):
-            show_warning(
-                f"--previews no longer has {', '.join(dropped)}: the previews of those branches stay as they "
-                "are until they expire"
-            )
         return await _show_deploy(client, name, options, notes.known)
 
     return current_app().run(work)
@@ -143,8 +133,8 @@ async def _connection(
         url=options["git"],
         ref=options["ref"],
         path=options["path"],
-        files=tuple(options["files"]),
-        profiles=tuple(options["profiles"]),
+        files=tuple(filter(None, options["files"])),
+        profiles=tuple(filter(None, options["profiles"])),
         secret=options["git_secret"],
         follow=options.get("follow", False),
         poll=GitSettings().poll if options.get("poll") is None else options["poll"],
@@ -152,19 +142,19 @@ async def _connection(
         prune=options["prune"],
         privileged=options["privileged"],
         compose_defaults=stack_name is None,
-        previews=tuple(options.get("previews", ())),
+        previews=tuple(filter(None, options.get("previews", ()))),
         rehearse=options.get("rehearse", False),
     )
     name = stack_name or options["project_name"]
     if name or stack_name is not None:
         check_name(name)
-        settings = with_kept_settings(settings, await client.git_source(name))
-    check_settings(settings)
+        settings = await with_kept_settings(client, name, settings)
+    check_settings(settings if name else replace(settings, previews=()))  # the stack may follow already
     logins = credentials.registry_auths(show_warning) if options["with_registry_auth"] else {}
     inputs = replace(read_env_files(options["env_files"], settings.path), logins=logins)
     stack = await _stack_name(client, ConnectGitRequest(stack=name, settings=settings, inputs=inputs))
     if not name:
-        settings = with_kept_settings(settings, await client.git_source(stack))
+        settings = await with_kept_settings(client, stack, settings)
     return ConnectGitRequest(stack=stack, settings=settings, inputs=inputs)
 
 
@@ -234,9 +224,7 @@ async def _show_deploy(
 async def _wait_for_build(client: Client, name: str, quiet: bool, timeout: float | None) -> GitSource:
     """Show the fetch and the builds of the requested commit. Raises an error if they fail or take too long."""
     if any(revision.state == "pre_deploy" for revision in await client.revisions(name)):
-        warn(
-            t"Waiting for an earlier deploy's checkpoint or migration; `pyswarm stack cancel {name}` stops it"
-        )
+        warn(t"Waiting for a deploy's checkpoint or migration; `pyswarm stack cancel {name}` stops it")
     elif not quiet:
         warn("Fetching the repository")
     try:

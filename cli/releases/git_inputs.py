@@ -14,7 +14,8 @@ from compose import dotenv
 from compose.files import read_env_file
 from pyswarm.api import GitInputs, SourceFile
 from pyswarm.errors import Invalid
-from pyswarm.objects import GitSettings, GitSource
+from pyswarm.objects import GitSettings
+lazy from pyswarm.client import Client
 
 _KEPT_SETTINGS = {
     "ref": "ref",
@@ -22,26 +23,46 @@ _KEPT_SETTINGS = {
     "files": "files",
     "profiles": "profiles",
     "secret": "git_secret",
+    "follow": "follow",
+    "previews": "previews",
+    "prune": "prune",
+    "privileged": "privileged",
     "poll": "poll",
     "timeout": "timeout",
     "rehearse": "rehearse",
 }
 """Maps fields of `GitSettings` to the command's parameters."""
+_FOR_ANY_REPOSITORY = ("follow", "poll", "timeout", "rehearse")
+"""The other settings describe one repository, or trust it with a token, the nodes, previews or the removal of
+services."""
 
 
-def with_kept_settings(settings: GitSettings, previous: GitSource | None) -> GitSettings:
-    """If the stack follows this repository, take the settings that the command omits from that connection."""
-    if previous is None or not previous.settings.follow or previous.settings.url != settings.url:
+async def with_kept_settings(client: Client, stack: str, settings: GitSettings) -> GitSettings:
+    """Take the settings that the command omits from the stack's connection, if it has one."""
+    previous = await client.git_source(stack)
+    if previous is None:
         return settings
     context = click.get_current_context()
-    kept = {
+    omitted = {
         field: getattr(previous.settings, field)
         for field, parameter in _KEPT_SETTINGS.items()
         if context.get_parameter_source(parameter) == click.core.ParameterSource.DEFAULT
         and getattr(previous.settings, field) != getattr(settings, field)
     }
-    if settings.files or kept.get("path", settings.path) != previous.settings.path:
+    if settings.files:  # they were given as arguments
+        omitted.pop("files", None)
+    is_same_repository = previous.settings.url == settings.url
+    kept = {
+        field: old for field, old in omitted.items() if is_same_repository or field in _FOR_ANY_REPOSITORY
+    }
+    if kept.get("path", settings.path) != previous.settings.path:
         kept.pop("files", None)
+    if not kept.get("follow", settings.follow):
+        kept.pop("previews", None)
+    if "privileged" in kept:  # commits would get the rights of a user who has not offered them
+        user = (await client.info()).user
+        if previous.author_id != (user.identity if user else ""):
+            del kept["privileged"]
     by_admin = not previous.author_id or any(
         author.grant.role == "admin" and "git connection" in author.inputs for author in previous.authors
     )
@@ -53,6 +74,8 @@ def with_kept_settings(settings: GitSettings, previous: GitSource | None) -> Git
         )
     if kept:
         warn(f"note: stack {previous.id} keeps these git settings: {', '.join(kept)}")
+    if dropped := [field for field in omitted if field not in kept]:
+        warn(f"note: stack {previous.id} drops these git settings: {', '.join(dropped)}")
     return replace(settings, **kept)
 
 

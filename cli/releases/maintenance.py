@@ -22,9 +22,11 @@ def maintenance() -> None:
 
 @maintenance.command("on", cls=OwnCommand)
 @stack_argument()
-@click.option("--message", default="", help=f"Plain text for the page, up to {MAX_MESSAGE} characters.")
+@click.option(
+    "--message", help=f"Plain text for the page, up to {MAX_MESSAGE} characters. Default: its present text."
+)
 @connected
-async def turn_on(client: Client, name: str, message: str) -> Result:
+async def turn_on(client: Client, name: str, message: str | None) -> Result:
     """Answer the stack's domains with the maintenance page and status 503.
 
     Its services keep running. The page stays through deploys, until you turn it off.

@@ -113,8 +113,10 @@ class BackupService:
             )
         if request.secret_data:
             secret = secret_with(view, self.factory, request.secret_data, state.secret, BACKUP_SECRET)
+        elif not request.secret and to != state.to:  # the stored credentials are another server's
+            raise Invalid("a new destination needs --secret or --secret-file")
         else:
-            existing = cluster_backup_secret(view, request.secret if request.to else state.secret)
+            existing = cluster_backup_secret(view, request.secret or state.secret)
             secret = replace(existing.spec, data=self.factory.content(existing))
         state = replace(state, to=to, secret=secret.name)
         keep = request.schedule.keep or schedule.keep

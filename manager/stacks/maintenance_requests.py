@@ -51,7 +51,9 @@ def _switch(tx: Transaction, members: Sequence[Service], request: MaintenanceReq
     """Mark all members, because a deploy may give any of them a domain."""
     wanted = None
     if request.action == "on":
-        if problem := maintenance_page.find_message_problem(request.message):
+        shown = next((each.maintenance.message for each in members if each.maintenance), "")
+        message = shown if request.message is None else request.message
+        if problem := maintenance_page.find_message_problem(message):
             raise Invalid(problem)
         if not any(service.routes for service in members):
             raise Invalid(
@@ -59,7 +61,7 @@ def _switch(tx: Transaction, members: Sequence[Service], request: MaintenanceReq
                 "see `x-pyswarm.domains`"
             )
         since = min((each.maintenance.since for each in members if each.maintenance), default=tx.now)
-        wanted = Maintenance(since=since, message=request.message)
+        wanted = Maintenance(since=since, message=message)
     for service in members:
         if service.maintenance != wanted:
             tx.put(replace(service, maintenance=wanted))

@@ -84,7 +84,8 @@ class RenewCertificateRequest(Message):
 class MaintenanceRequest(Message):
     stack: str
     action: Literal["check", "on", "off"] = "check"
-    message: str = ""
+    message: str | None = None
+    """None keeps the message of a maintenance that is on."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -31,7 +31,9 @@ def test_one_setting_backs_up_the_volumes_without_the_states_password(tmp_path: 
     with cluster(tmp_path, rows, cache) as (swarm, agent):
         share = tmp_path / "share"
         setting = ("backup", "--to", str(share), "--secret-file", str(tmp_path / "restic.env"))
-        output = swarm(*setting).stdout
+        swarm(*setting)
+        assert "needs --secret" in swarm("backup", "--to", str(tmp_path / "other"), code=1).stderr
+        output = swarm("backup", "--to", str(share)).stdout
         assert "the secret cluster-backups" in output and "every 24h, keeping last=5,daily=7" in output
         output = swarm("backup", "--now").stdout
         assert "Backed up shop_eu_rows." in output and "cache" not in output

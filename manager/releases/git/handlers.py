@@ -38,8 +38,9 @@ from pyswarm.plumbing.clock import Clock
 from pyswarm.rules.backups import rehearsal
 from pyswarm.rules.stacks import repositories
 from pyswarm.rules.stacks.git import COMMIT, check_settings
+from pyswarm.rules.stacks.revisions import in_progress
 from pyswarm.transport.rpc import Peer
-from pyswarm.transport.wire import to_bytes
+from pyswarm.transport.wire import from_bytes, to_bytes
 
 MAX_INPUTS = 256 * 1024
 
@@ -66,7 +67,7 @@ class GitService:
         source = await self.controller.read_latest(lambda view: self._new_source(view, request, peer))
         try:
             async with self.follower.opened(source) as repository:
-                await repository.head()
+                head = await repository.head()
                 host_keys = repository.host_keys
         except GitFailed as error:
             raise Invalid(str(error)) from None
@@ -74,6 +75,8 @@ class GitService:
         def write(tx: Transaction) -> None:
             # The stored inputs may have changed while the repository was read.
             latest = self._new_source(tx.view, request, peer)
+            if self._is_deploying(tx.view, latest, head.commit):
+                return
             variables.adopt(tx, request.stack, request.inputs.variables)
             variables.attach(tx, self.factory, replace(latest, host_keys=host_keys))
             if not request.settings.previews:
@@ -83,6 +86,25 @@ class GitService:
         await self.controller.submit(write)
         self.follower.check_soon(request.stack)
         return Empty()
+
+    def _is_deploying(self, view: View, wanted: GitSource, commit: str) -> bool:
+        """Return whether the same request is still being built or rolled out, so that its repetition only waits."""
+        source = view.stack(wanted.id).repository
+        if source is None or source.has_new_variables or source.trouble or source.redeploy:
+            return False
+        if _describe_request(source) != _describe_request(wanted):
+            return False
+        if inputs_of(view, self.factory, wanted.id) != from_bytes(
+            GitInputs, self.factory.unseal(wanted.inputs)
+        ):
+            return False
+        if source.requested or source.preparing:
+            return source.requested and (source.preparing, source.accepted_risks) == (
+                commit,
+                wanted.accepted_risks,
+            )
+        running = (revision.number for revision in view.revisions(source.id) if in_progress(revision))
+        return source.commit == commit and source.revision in running
 
     async def plan(self, request: PlanGitRequest, peer: Peer) -> PlanReport:
         """Plan a connection's first deploy. This needs the same permissions as connecting, and stores nothing."""
@@ -140,6 +162,7 @@ class GitService:
             # A repository that is renamed or moved keeps its webhooks, so a new URL keeps the key.
             webhook_key=previous.webhook_key if previous else self._new_key(),
             requested=True,
+            cancellations=previous.cancellations + 1 if previous else 0,  # ends the build of an older commit
             accepted_risks=request.accepted_risks,
             authors=authors.credited(recorded, access, request.stack, given),
         )
@@ -252,6 +275,10 @@ def _check_commit(view: View, request: ChangeGitRequest) -> None:
             t"stack {request.stack} runs files that are not from its repository: deploy them again, or replace them "
             t"with `pyswarm stack git deploy {request.stack}`"
         )
+
+
+def _describe_request(source: GitSource) -> object:
+    return source.settings, source.author_id, source.paused, source.keeps_commit, source.keep_changes
 
 
 def _runs_commit(view: View, stack: str) -> bool:

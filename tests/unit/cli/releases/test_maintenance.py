@@ -64,6 +64,14 @@ def test_the_page_outlasts_deploys_and_rollbacks_but_not_the_stack(swarm, projec
     assert not any(pages(swarm).values())
 
 
+def test_the_message_stays_unless_another_is_given(swarm, project):
+    write_site(project)
+    swarm("deploy")
+    for words, shown in ((["--message", "Soon"], True), ([], True), (["--message", ""], False)):
+        swarm("stack", "maintenance", "on", *words, code=None)
+        assert ("Soon" in pages(swarm)["shop_web"]) is shown
+
+
 def test_the_command_reports_only_what_the_proxies_confirm(swarm, project):
     write_site(project)
     swarm("deploy")

@@ -414,8 +414,9 @@ def test_zone() -> None:
 
 
 def test_a_space_in_a_networks_name_is_a_hyphen_in_dns() -> None:
-    network = replace(LOCAL, spec=replace(LOCAL.spec, name="My net"))
-    zones = [service_names.zone(table(network, services=(WEB,)))]
+    front = table(services=(WEB,))
+    network = replace(front.network, spec=replace(front.network.spec, name="My net"))
+    zones = [service_names.zone(replace(front, network=network))]
     assert service_names.reverse_lookup(zones, WEB.vip) == "web.my-net"
     assert service_names.lookup(zones, "web.my-net") == (WEB.vip,)
 
