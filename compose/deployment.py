@@ -20,11 +20,13 @@ lazy from compose.plan import (
     plan_stack,
     presume_versions,
     versions_in,
+    with_builds,
     with_pauses,
     with_retries,
+    with_unknown,
     without_needed_secrets,
 )
-lazy from compose.withheld import as_withheld
+lazy from compose.withheld import as_withheld, take_hidden
 
 if TYPE_CHECKING:
     from compose.plan import StackPlan
@@ -144,10 +146,11 @@ async def planned(
     request: DeployRequest | None = None,
     *,
     reveal: bool = False,
+    hides_numbers: bool = False,
 ) -> Planned:
     """Plan what a deploy would change, by asking the managers for a dry run of `request` (default: a plain
     deploy of `specs`). Image tags are resolved to digests as in a real deploy. Only with `reveal` does the plan have
-    values, such as those of variables. Raises Invalid for a dependency cycle.
+    values, such as those of variables. For `hides_numbers`, see `take_hidden`. Raises Invalid for a dependency cycle.
     """
     request = request or request_of(specs)
     answer, refused = DeployResponse(), ""
@@ -163,6 +166,9 @@ async def planned(
         configs=await managers.configs(),
     )
     warnings = answer.warnings
+    stale = request.release.build_sources.keys() - set(answer.unchanged_builds)
+    rebuilt = {spec.name for spec in specs.services if stale.intersection(spec.task.container.images)}
+    specs, unknown = take_hidden(specs, current, numbers=hides_numbers) if refused else (specs, {})
     if refused and (comparable := as_withheld(specs, current)):
         specs = comparable  # otherwise every value would count as changed
         warnings = ("this plan does not compare values: that requires the operator role",)
@@ -179,6 +185,7 @@ async def planned(
         plan = without_needed_secrets(plan, {each.name for each in answer.actions if each.action == "remove"})
     retried = {name for name, each in services.items() if each.retry}
     migrating = {name for name, each in services.items() if each.migrates}
+    plan = with_builds(with_unknown(plan, unknown), rebuilt)
     plan = with_retries(plan, migrating, "its pre_deploy command runs on the replaced data")
     plan = with_pauses(plan, {name: each.pause for name, each in services.items()})
     plan = replace(with_retries(plan, retried), dns_records=answer.dns_records)

@@ -107,7 +107,7 @@ class Change:
     reason: str = ""
     """The reason why the object is replaced or kept unchanged."""
     unknown: tuple[str, ...] = ()
-    """Fields that could not be compared, because a secret's data never leaves the managers."""
+    """Fields that could not be compared, because the managers keep a secret's data or a value hidden."""
     pause: str = ""
     """Why a service has no running task during its update; "" if it keeps one."""
 
@@ -197,6 +197,32 @@ def with_retries(
     def marked(change: Change) -> Change:
         retried = change.kind == "service" and change.name in services
         return replace(change, action="update", reason=reason) if retried else change
+
+    return _map_changes(plan, marked)
+
+
+def with_builds(plan: StackPlan, services: Collection[str]) -> StackPlan:
+    """Return the plan with `services` marked as updated, because a deploy's builds may give them other images."""
+
+    def marked(change: Change) -> Change:
+        if (
+            change.kind != "service"
+            or change.name not in services
+            or change.action not in ("unchanged", "update")
+        ):
+            return change
+        return replace(
+            change, action="update", reason="its build's sources have changed, or cannot be compared"
+        )
+
+    return _map_changes(plan, marked)
+
+
+def with_unknown(plan: StackPlan, fields: Mapping[tuple[str, str], tuple[str, ...]]) -> StackPlan:
+    """Return the plan with more `unknown` fields, given by each object's kind and name."""
+
+    def marked(change: Change) -> Change:
+        return replace(change, unknown=(*change.unknown, *fields.get((change.kind, change.name), ())))
 
     return _map_changes(plan, marked)
 
@@ -520,11 +546,13 @@ def render_text(plan: StackPlan, *, unchanged: bool = False) -> str:
     """Render the plan as text: one line per change with its details below it, then a summary."""
     lines: list[str] = []
     for change in plan.changes:
-        if change.action == "unchanged" and not unchanged:
+        unknown = change.unknown if change.kind == "service" else ()  # a secret's data is the usual case
+        if change.action == "unchanged" and not (unchanged or unknown):
             continue
         reason = f" ({change.reason})" if change.reason else ""
         lines.append(f"{_SIGNS[change.action]} {change.kind} {change.name}{reason}")
         lines += [f"    {text}" for text in sentences(change.fields)]
+        lines += [f"    unknown: {path.removeprefix('task.container.')}" for path in unknown]
         lines += [f"    pauses: {change.pause}"] if change.pause else []
     for records in plan.dns_records:
         action, reason = _dns_action(records)

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 
 from compose import deployment as requests
-from compose.builds import Build
+from compose.builds import Build, in_order
 from deployer import (
     build_secrets,
     credentials,
@@ -28,9 +28,10 @@ from deployer.builds.images import build_images, log_lines, with_built_images
 from deployer.builds.kept_listings import KeptListings
 from deployer.builds.node_choice import choose_build_node
 from deployer.builds.platforms import platform_warnings, with_build_platforms
+from deployer.builds.source_digests import combine_digests, digest_own_sources
 from deployer.copies import local_values
 from deployer.copies.originals import find_originals
-from deployer.events import Accepted, Event, Listener, Notice, if_interrupted, ignore
+from deployer.events import Accepted, BuildFinished, Event, Listener, Notice, if_interrupted, ignore
 from deployer.fetching import complete_stack, reading_ahead
 from deployer.file_modes import check_modes
 from deployer.git_queries import mark_committed_configs
@@ -50,12 +51,12 @@ from pyswarm.identity.stack_kinds import (
 from pyswarm.identity.stack_names import stack_filter
 from pyswarm.identity.workloads import ONE_OFF, workload_of
 from pyswarm.logs.bounded import BoundedLog
-from pyswarm.objects import DeployStart, Reason
+from pyswarm.objects import DeployStart, Reason, StackRevision
 from pyswarm.operations.volumes.warnings import (
     anonymous_volume_warnings,
     reporting_left_data,
 )
-from pyswarm.plumbing.concurrency import run_concurrently
+from pyswarm.plumbing.concurrency import run_concurrently, within
 from pyswarm.remote import releases
 from pyswarm.remote.resuming import outlast_outages
 from pyswarm.rules.stacks.generated_values import find_placeholders, hide_values, refuse_placeholders
@@ -157,6 +158,8 @@ class Deployment:
     """The stack's services when the deploy was prepared."""
     _digests: Mapping[str, str] | None = field(default=None, init=False, repr=False)
     """The result of `build`."""
+    _own_sources: dict[str, str] = field(default_factory=dict[str, str], init=False, repr=False)
+    """By built image: the digest of its sources."""
     _unbuilt_images: tuple[str, ...] = field(default=(), init=False, repr=False)
     """The images whose builds are skipped."""
     _local_values: tuple[LocalValue, ...] = field(default=(), init=False, repr=False)
@@ -261,18 +264,31 @@ class Deployment:
             )
 
     async def plan(self, *, skips_builds: bool = False, reveal: bool = False) -> requests.Planned:
-        """Return what the deploy would change. Before `build`, the plan uses the images that were last built.
+        """Return what the deploy would change. Before `build`, the plan compares the running images' sources.
 
         `skips_builds` plans a `submit` without `build`, which takes an image that was never built from its registry.
         Only with `reveal` does the plan have values. That raises PermissionDenied for a viewer."""
         if reveal:  # the leader decides who may see a stack's values
             await self.client.variables(self.stack.name, reveal=True)
         await self._find_own_risks()
-        request = replace(self.request, skips_builds=skips_builds)
+        specs, request = self.stack.specs, replace(self.request, skips_builds=skips_builds)
+        sources: Mapping[str, str] = {}
         if skips_builds:
             request = replace(request, unbuilt_images=request.unbuilt_images + request.built_images)
+        elif self._digests is None and self.running:
+            # An image's name may lead to a build that was rolled back, or only planned.
+            images = (image.partition("@") for spec in self.running for image in spec.task.container.images)
+            pins = {name: digest for name, _, digest in images if digest and name in request.built_images}
+            own = {build.image: await digest_own_sources(build) for build in in_order(specs.builds)}
+            specs, sources = with_built_images(specs, pins), combine_digests(specs.builds, own, pins)
+        request = replace(
+            request, services=specs.services, release=replace(request.release, build_sources=sources)
+        )
+        hides_numbers = self.stack.origin is not None and self.stack.origin.inputs.hides_numbers
         planner = partial(asyncio.to_thread, plan_stack, reveal=reveal)
-        planned = await requests.planned(self.client, self.stack.specs, self.options.prune, planner, request)
+        planned = await requests.planned(
+            self.client, specs, self.options.prune, planner, request, hides_numbers=hides_numbers
+        )
         warnings = dict.fromkeys((*planned.warnings, *await platform_warnings(self.client, self.stack.specs)))
         planned = replace(planned, warnings=tuple(warnings), refused=await self._refusal() or planned.refused)
         # A plan shows images, mounts and routes, and a generated value may be part of one.
@@ -372,6 +388,8 @@ class Deployment:
 
         def on_event(event: Event) -> None:
             self.build_log.write(log_lines(event))
+            if isinstance(event, BuildFinished):
+                self._own_sources[event.image] = event.sources
             self.on_event(event)
 
         self.build_node = await choose_build_node(
@@ -406,6 +424,10 @@ class Deployment:
         await self._find_own_risks()
         trial = replace(self.request, dry_run=True, skips_builds=True)
         answer = await self.client.deploy(trial)
+        for revision in await self.client.revisions(self.stack.name):
+            if revision.state == "pre_deploy" and answer.stack_revision is None:
+                await self._wait_for_turn(revision)  # a copy would get half-migrated data
+                answer = await self.client.deploy(trial)
         self._report(answer.image_warnings)
         images = {action.name: action.image for action in answer.actions if action.image}
         if cause := self._find_needless_rehearsal(answer):
@@ -427,7 +449,7 @@ class Deployment:
             return "a preview has none of production's data"
         if not self.running:
             return f"this is the first deploy of stack {self.stack.name}"
-        if all(action.action == "unchanged" for action in planned.actions):
+        if planned.stack_revision or all(action.action == "unchanged" for action in planned.actions):
             return f"stack {self.stack.name} already runs this release"
         return None
 
@@ -493,12 +515,17 @@ class Deployment:
                     return await self.client.deploy(self.request)
                 if self.start is None or (ahead.start and self.start.precedes(ahead.start)):
                     raise
-                self.on_event(Notice(f"waiting for revision {ahead.number}, which is in progress", "note"))
-                with suppress(TimeoutError):
-                    async with asyncio.timeout(self.options.timeout or None):
-                        await releases.outcome(self.client, ahead.stack, ahead.number)
-                    continue
-                raise
+                await self._wait_for_turn(ahead)
+
+    async def _wait_for_turn(self, ahead: StackRevision) -> None:
+        self.on_event(Notice(f"waiting for revision {ahead.number}, which is in progress", "note"))
+        if not await within(
+            self.options.timeout or None, releases.outcome(self.client, ahead.stack, ahead.number)
+        ):
+            raise Conflict(
+                t"stack {ahead.stack}: revision {ahead.number} is still in progress: wait for it, or cancel it with "
+                t"`pyswarm stack cancel {ahead.stack}`"
+            )
 
     async def wait(self, response: DeployResponse) -> None:
         """Wait for the `pre_deploy` commands and the rollout. Raises NotConverged if either fails."""
@@ -527,6 +554,7 @@ class Deployment:
             sources=self.stack.sources,
             build_log=self.build_log.text,
             build_node=self.build_node,
+            build_sources=combine_digests(self.stack.specs.builds, self._own_sources, self._digests or {}),
             notes=tuple(self.notes),
             risks=self._own_risks or (),
             local_values=self._local_values,

@@ -68,6 +68,8 @@ class Uploading:
 @dataclass(frozen=True, slots=True)
 class BuildFinished:
     image: str
+    sources: str = ""
+    """For a deploy's build: the result of `digest_own_sources`."""
 
 
 @dataclass(frozen=True, slots=True)

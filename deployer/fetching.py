@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncGenerator, Iterable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 from functools import partial
 
@@ -15,6 +15,7 @@ from deployer.previews import inputs as previews
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.identity.stack_names import owner_of, stack_filter
 from pyswarm.plumbing.concurrency import run_concurrently
+from pyswarm.rules.stacks.generated_values import placeholder
 from pyswarm.sops.keyring import Keyring
 lazy from pyswarm.client import Client
 
@@ -40,7 +41,10 @@ async def fetch_inputs(client: Client, stack: str, preview: str | None = None) -
     try:
         return StackInputs(stored=await client.variables(stack, reveal=True), key_owner=stack)
     except PermissionDenied:  # a viewer may still plan
-        return StackInputs(is_withheld=True, key_owner=stack)
+        placeholders: dict[str, str] = {}
+        with suppress(PermissionDenied):
+            placeholders = {name: placeholder(name) for name in await client.variables(stack)}
+        return StackInputs(stored=placeholders, is_withheld=True, key_owner=stack)
 
 
 async def load_stack(client: Client, loader: Loader, inputs: StackInputs) -> Stack:
@@ -59,7 +63,9 @@ async def load_stack(client: Client, loader: Loader, inputs: StackInputs) -> Sta
             completed = previews.add_stand_ins(inputs, loader.read_texts(), keep_defaults=has_new_keys)
             completed = replace(completed, generated=inputs.generated | errors.ungenerated)
             completed = _presume_stored(completed, (*errors.problems, *errors.warnings))
-            if not has_new_keys and completed == inputs:
+            if not has_new_keys and completed == inputs and inputs.is_withheld and inputs.stored:
+                completed = _drop_invalid_placeholders(inputs, errors)
+            elif not has_new_keys and completed == inputs:
                 if inputs.is_withheld and inputs.generated:  # a placeholder may have caused the errors
                     cause = Problem(_describe_withheld(loader.name(), inputs.generated))
                     raise ComposeErrors((*errors.problems, cause), errors.warnings) from None
@@ -81,11 +87,19 @@ def _presume_stored(inputs: StackInputs, problems: Iterable[Problem]) -> StackIn
     return replace(inputs, generated=inputs.generated | unset)
 
 
+def _drop_invalid_placeholders(inputs: StackInputs, errors: ComposeErrors) -> StackInputs:
+    """Leave the variables that the errors name to their defaults, or all of them if they name none."""
+    valid = {name: text for name, text in inputs.stored.items() if f"${{{name}}}" not in str(errors)}
+    return replace(inputs, stored={} if valid == inputs.stored else valid, hides_numbers=True)
+
+
 def _note_withheld(stack: Stack, inputs: StackInputs) -> Stack:
     """Return the stack with a notice, and with nothing to generate, if its placeholders may stand for stored values."""
     if not inputs.is_withheld or stack.project is None:
         return stack
-    names = inputs.generated.union(stack.project.ungenerated)
+    names = inputs.generated.union(
+        stack.project.ungenerated, stack.sources.stored_variables if stack.sources else ()
+    )
     notices = [Notice(_describe_withheld(stack.name, names))] if names else []
     return replace(stack, project=replace(stack.project, ungenerated=()), notices=(*stack.notices, *notices))
 

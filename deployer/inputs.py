@@ -13,7 +13,10 @@ from pyswarm.rules.stacks.generated_values import is_value, placeholder
 class StackInputs:
     stored: Mapping[str, str] = field(default_factory=dict[str, str], repr=False)
     is_withheld: bool = False
-    """Whether the user may not read the stored variables, so that any variable may have a value."""
+    """Whether the user may not read the stored variables, so that any variable may have a value. Those in
+    `stored` are then placeholders."""
+    hides_numbers: bool = False
+    """Whether a withheld variable has no placeholder, because the files need a number or the like in its place."""
     key_owner: str | None = None
     """The name under which the managers keep the key for the project's SOPS files."""
     interpolate_only: frozenset[str] = frozenset()

@@ -18,9 +18,9 @@ async def plan_report(
     notes = [f"warning: a deploy would be refused: {planned.refused}"] if planned.refused else []
     if builds and not built:
         images = ", ".join(sorted({build.image for build in builds}))
-        notes.append(f"note: a deploy first builds {images}. This plan uses the last build")
+        notes.append(f"note: a deploy first builds {images}")
         if deployment.options.release.trigger != "git":
-            notes[-1] += "; `pyswarm stack plan --build` includes changes to the sources"
+            notes[-1] += "; `pyswarm stack plan --build` also finds newer base images"
     notes += [f"warning: {warning}" for warning in planned.warnings]
     if planned.checkpoint and planned.checkpoint.volumes:
         notes.append(f"note: {describe_plan(planned.checkpoint)}")

@@ -3,6 +3,7 @@
 import posixpath
 import re
 from collections.abc import Iterator, Mapping, Sequence
+from functools import lru_cache
 from itertools import takewhile
 
 from pyswarm.images.budget import Budget
@@ -11,6 +12,8 @@ from pyswarm.images.dockerignore import Pattern
 from pyswarm.images.expansion import expand
 from pyswarm.images.instructions import HEREDOC, Instruction, exec_form, instructions
 from pyswarm.plumbing.grouping import group_by
+
+_pattern = lru_cache(Pattern)
 
 
 class ContextReads:
@@ -21,12 +24,12 @@ class ContextReads:
 
     def includes(self, name: str) -> bool:
         """Return whether the build reads this path, which is relative to the context."""
-        return any(not parts or Pattern("/".join(parts)).match(name) for parts in self._sources)
+        return any(not parts or _pattern("/".join(parts)).match(name) for parts in self._sources)
 
     def enters(self, directory: str) -> bool:
         """Return whether the build reads the directory, or anything in it."""
         depth = directory.count("/") + 1
-        return any(not parts or Pattern("/".join(parts[:depth])).match(directory) for parts in self._sources)
+        return any(not parts or _pattern("/".join(parts[:depth])).match(directory) for parts in self._sources)
 
 
 def _split(source: str) -> list[str]:

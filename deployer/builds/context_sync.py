@@ -21,6 +21,7 @@ from pyswarm.images.context_listing import (
     MAIN,
     MAX_ENTRIES,
     PART_DIGEST_SIZE,
+    Entry,
     Hasher,
     hash_file,
     part_digest,
@@ -106,6 +107,15 @@ class LocalContext:
         except OSError as error:
             raise _unreadable(error) from error
         known.save()
+
+    def list_folder(self, folder: str) -> dict[str, Entry]:
+        """Return the entries of the main or an additional context, by their paths in it."""
+        prefix = f"{folder}/"
+        return {
+            name.removeprefix(prefix): entry
+            for name, entry in self._listing.items()
+            if name.startswith(prefix)
+        }
 
     def paths_named(self, selects: Callable[[str], bool]) -> set[str]:
         """Return the listed paths whose last component `selects` accepts."""

@@ -10,6 +10,7 @@ from deployer.builds.kept_listings import KeptListings
 from deployer.builds.output_tail import OutputTail
 from deployer.builds.parallel import run_builds
 from deployer.builds.prefetch import Prefetch
+from deployer.builds.source_digests import digest_own_sources
 from deployer.builds.submit import build_on, request_for
 from deployer.events import (
     BuildFinished,
@@ -90,6 +91,8 @@ async def build_images(
                 )
             )
         on_event(BuildStarted(build.image))
+        kept = listings or KeptListings(lambda _: False)  # the digest is of the listing that is sent
+        sources = await digest_own_sources(build, kept) if for_deploy else ""
         request = replace(
             request_for(build),
             stack=git_stack,
@@ -100,7 +103,7 @@ async def build_images(
         )
         meter = TransferMeter(lambda amount: on_event(Uploading(amount, build.image)))
         try:
-            built = await build_on(client, request, node, on_progress, auths, listings, on_layers, meter)
+            built = await build_on(client, request, node, on_progress, auths, kept, on_layers, meter)
         except Outage:
             on_progress(BuildEvent(kind="output", text="interrupted"))
             raise  # the build is not at fault
@@ -112,7 +115,7 @@ async def build_images(
             raise failure from None
         digests.update(built["digests"])
         image_ids.update((name, built["id"]) for name in built["digests"])
-        on_event(BuildFinished(build.image))
+        on_event(BuildFinished(build.image, sources))
 
     try:
         await run_builds(builds, run)

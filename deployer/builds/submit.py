@@ -14,6 +14,7 @@ from deployer.builds.context_sync import LocalContext
 from pyswarm.api import BuildEvent
 from pyswarm.api.node_commands import BuildImage, Built, build_secret
 from pyswarm.errors import Invalid
+from pyswarm.images.context_listing import MAIN, Listing
 from pyswarm.images.dockerfiles import PACKED
 from pyswarm.images.dockerignore import dockerfile_text, require_directories
 from pyswarm.remote import node_client
@@ -83,7 +84,7 @@ async def build_on(
 
     meter = meter or TransferMeter(on_upload, interval=5.0)
     contexts = request.additional_contexts
-    folders = {name: Path(location).resolve() for name, location in contexts.items() if not _remote(location)}
+    folders = _local_folders(request)
     is_local = request.context != "-" and not _remote(request.context)
     locations = {name: f"{PACKED}/{n}" if is_local else str(folders[name]) for n, name in enumerate(folders)}
     request = replace(
@@ -129,13 +130,7 @@ async def _build_from_mirror(
     Returns None if the context must be sent as an archive instead: it has devices, named pipes or too many files, or
     the leader refuses the mirror, because the build runs in a sandbox.
     """
-    context_dir = Path(request.context)
-    require_directories(context_dir, extra_contexts)
-    name, outside = _dockerfile(request)
-    path = str(outside) if outside else name
-    text = request.dockerfile_inline or dockerfile_text(context_dir, path)
-    list_files = listings.context if listings else partial(asyncio.to_thread, LocalContext)
-    context = await list_files(context_dir, path, extra_contexts)
+    context, name, text = await _list_context(request, extra_contexts, listings)
     if not text or not context.can_be_mirrored:
         return None
     question = replace(request, context="-", dockerfile=name, dockerfile_inline=text, mirror=context.name)
@@ -152,6 +147,35 @@ async def _build_from_mirror(
         if context.accepted:
             raise
         return None
+
+
+async def _list_context(
+    request: BuildImage, extra_contexts: Sequence[tuple[str, Path]], listings: KeptListings | None
+) -> tuple[LocalContext, str, str]:
+    """Return a local context's listing, with the name and the text of its Dockerfile."""
+    context_dir = Path(request.context)
+    require_directories(context_dir, extra_contexts)
+    name, outside = _dockerfile(request)
+    path = str(outside) if outside else name
+    text = request.dockerfile_inline or dockerfile_text(context_dir, path)
+    list_files = listings.context if listings else partial(asyncio.to_thread, LocalContext)
+    return await list_files(context_dir, path, extra_contexts), name, text
+
+
+async def list_sources(build: Build, listings: KeptListings | None) -> tuple[str, dict[str, Listing]]:
+    """Return a local build's Dockerfile, and the files of each local context by its name; "" is the main one."""
+    request = request_for(build)
+    folders = {
+        name: (f"{PACKED}/{n}", path) for n, (name, path) in enumerate(_local_folders(request).items())
+    }
+    context, _, text = await _list_context(request, list(folders.values()), listings)
+    additional = {name: context.list_folder(folder) for name, (folder, _) in folders.items()}
+    return text, {"": context.list_folder(MAIN), **additional}
+
+
+def _local_folders(request: BuildImage) -> dict[str, Path]:
+    contexts = request.additional_contexts
+    return {name: Path(location).resolve() for name, location in contexts.items() if not _remote(location)}
 
 
 def _remote(context: str) -> bool:

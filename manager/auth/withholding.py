@@ -31,7 +31,7 @@ from pyswarm.transport.wire import fields_of
 
 _IDENTIFIERS = frozenset({"id", "code", "addr", "addresses", "subnet", "gateway"})
 """The fields whose text pyswarm makes and clients parse, like those that end in `_id`."""
-_REVISION_DIGESTS = ("digest", "protection_digest", "settings_hashes", "bundles")
+_REVISION_DIGESTS = ("digest", "protection_digest", "settings_hashes", "bundles", "build_sources")
 """They are unsalted hashes of specs and files. Clients only compare them."""
 
 

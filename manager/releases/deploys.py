@@ -39,7 +39,7 @@ from pyswarm.api import KEPT_SECRET, DeployRequest, DeployResponse, Release, Rev
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.identity.workloads import recorded_stack
-from pyswarm.objects import Config, Network, PreviewSettings, Reason, Secret, StackRevision, Volume
+from pyswarm.objects import Config, Network, PreviewSettings, Reason, Secret, Service, StackRevision, Volume
 from pyswarm.plumbing.printable import plain
 from pyswarm.rules.services.jobs import overlap_warnings
 from pyswarm.rules.stacks import checkpoints, outside_changes
@@ -91,13 +91,21 @@ def deploy(
         response = _stage_previews(tx, factory, request, stack_changes.deploy(tx, factory, request))
         return _with_kept(response, request, kept)
     order.check(order.of_stack(tx.view, stack), release)
-    order.refuse_during_pre_deploy(tx.view, stack)
+    pending = next((each for each in tx.view.revisions(stack) if each.state == "pre_deploy"), None)
     if release.sources is not None:
         contents.check_names(release.sources)
     before = history.baseline(tx, factory, stack)
     staged = _stage_with_checkpoint(tx, factory, request, before)
-    if request.dry_run:
-        return staged.response
+    if pending is not None:
+        if not request.dry_run:
+            tx.undo(staged.mark)
+        if _repeats_pending(tx.view, factory, pending, release, staged.content):
+            return replace(staged.response, stack_revision=history.summary(pending), checkpoint=None)
+    if request.dry_run:  # the deploy itself will wait for its turn
+        recorded = history.merge_build_sources(tx.view.revisions(stack))
+        same = (image for image, digest in release.build_sources.items() if recorded.get(image) == digest)
+        return replace(staged.response, unchanged_builds=tuple(sorted(same)))
+    order.refuse_during_pre_deploy(tx.view, stack)
     revision = _new_revision(tx.view, factory, request, access, staged.content)
     author = revision.author if author is None else author
     accepted = set(name_refusing(staged.response.all_risks))
@@ -245,6 +253,7 @@ def _note_repetition(
         declared_replicas=repetition.declared_replicas,
         declared_names=repetition.declared_names,
         build_node=repetition.build_node or live.build_node,
+        build_sources={**live.build_sources, **repetition.build_sources},
     )
     tx.put(live)
     order.note_change(tx, replace(repetition, number=live.number))
@@ -282,6 +291,7 @@ def _new_revision(
         commit_author=one_line(release.commit_author),
         log=logs.pack_build(factory, release.build_log),
         build_node=one_line(release.build_node),
+        build_sources=_select_build_sources(release, content),
         min_wait=max(0.0, release.min_wait),
         atomic=release.atomic,
         from_watch=release.from_watch,
@@ -292,6 +302,11 @@ def _new_revision(
     )
     retried = scope.retried(view.revisions(request.stack), contents.digest(content))
     return updated(revision, RevisionScope(awaited=retried))
+
+
+def _select_build_sources(release: Release, content: RevisionContent) -> dict[str, str]:
+    given = release.build_sources
+    return {image: one_line(given[image]) for image in contents.images(content) if given.get(image)}
 
 
 def _check_leftovers(request: DeployRequest, before: Baseline, commands: Sequence[str]) -> list[str]:
@@ -335,6 +350,17 @@ def _changes_nothing(before: Baseline, response: DeployResponse, content: Revisi
     return before.running == contents.specs_by_name(content) and all(
         action.action == "unchanged" for action in response.actions if action.kind != "service"
     )
+
+
+def _repeats_pending(
+    view: View, factory: ObjectFactory, pending: StackRevision, release: Release, content: RevisionContent
+) -> bool:
+    """Return whether the deploy is the same as the revision that is at its checkpoint or `pre_deploy` command."""
+    job, recorded = view.get(Service, pending.job), unpack(factory, pending.content)
+    is_cancelled = not checkpoints.is_at_checkpoint(pending) and (job is None or job.pending_delete)
+    old = pending.digest, recorded.networks, recorded.volumes, pending.atomic
+    new = contents.digest(content), content.networks, content.volumes, release.atomic
+    return old == new and not is_cancelled
 
 
 def _repeated(

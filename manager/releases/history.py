@@ -90,11 +90,20 @@ def record(
     id = revision_id(revision.stack, number)
     revision = with_content(factory, replace(revision, id=id, number=number, started_at=tx.now), content)
     revision = replace(revision, build_node=revision.build_node or _inherited_build_node(revision, history))
+    known = merge_build_sources((*history, revision))  # they outlast the revision that built the image
+    revision = replace(
+        revision, build_sources={image: known[image] for image in revision.images if image in known}
+    )
     tx.put(revision)
     if not revision.automatic:
         order.note_change(tx, revision)
     _trim(tx, revision.stack)
     return revision
+
+
+def merge_build_sources(history: Iterable[StackRevision]) -> dict[str, str]:
+    """Return the digest of the sources from which each pinned image was last built."""
+    return {image: digest for revision in history for image, digest in revision.build_sources.items()}
 
 
 def revision_id(stack: str, number: int) -> str:

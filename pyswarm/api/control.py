@@ -374,6 +374,8 @@ class DeployResponse(Message):
     """For a dry run of a deploy: the request's volumes, and its services' domains and ports, with `kept_protection`."""
     checkpoint: Checkpoint | None = None
     """The plan for the checkpoint of a deploy that may migrate."""
+    unchanged_builds: tuple[str, ...] = ()
+    """For a dry run: the images in `Release.build_sources` that were built from those sources."""
 
     @property
     def risks(self) -> tuple[Reason, ...]:

@@ -137,6 +137,8 @@ class Release(Message):
     """For a copy: the values that the leader compares with its original's. It does not store them."""
     originals: tuple[str, ...] = ()
     """For a stack's first deploy: the stacks that were deployed from the same project."""
+    build_sources: StrMap = field(default_factory=dict[str, str])
+    """By pinned image: a digest of what it was built from. A plan gives the present sources of the running images."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

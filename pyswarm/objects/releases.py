@@ -284,6 +284,8 @@ class StackRevision(Message):
     """For a rollback that returns the data too: the time to which it does."""
     older_files: tuple[str, ...] = ()
     """With `restored_to`: the volumes whose restored files may be older than the database that refers to them."""
+    build_sources: StrMap = field(default_factory=dict[str, str])
+    """See `pyswarm.api.Release`. An image without an entry was not built, or its sources are unknown."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -89,7 +89,8 @@ class DeployService:
         as_written = request
         services, warnings = await self.pinning.pinned_for_deploy(peer, request)
         request = replace(request, services=tuple(services))
-        await within(CHECKPOINT_WAIT, self.controller.until(partial(_is_past_checkpoint, request.stack)))
+        if not request.dry_run:
+            await within(CHECKPOINT_WAIT, self.controller.until(partial(_is_past_checkpoint, request.stack)))
         await self.supervisor.advance(request.stack)
         if not (request.dry_run or request.preview) and any(spec.pre_deploy for spec in request.services):
             request = await self._with_surveyed_risks(request, peer)

@@ -128,7 +128,7 @@ WITHOUT_VALUES = """
     scratch secret
     secret_variables service services sign_in skipped_steps snapshot source source_stack stack stacks state
     stored_variables task tasks tls to topics trigger unbuilt_images unset user variable_files verb volume volumes
-    working_dir
+    working_dir build_sources
 """
 """The names of the requests' text fields that hold no value."""
 UNMARKED = {

@@ -195,6 +195,25 @@ def test_a_viewer_learns_which_variables_changed_but_cannot_reveal_them(callers,
         assert "requires the operator role" in swarm("stack", *command, "--reveal", code=1).stderr
 
 
+@pytest.mark.parametrize(
+    ("setting", "value", "path"),
+    [
+        ("image: app, environment: {GREETING: '${X:-}'}", "Hello", "env.GREETING"),
+        ("image: app, environment: {GREETING: '${X:-Hello}'}", "", "env.GREETING"),
+        ("image: 'app:${X:-latest}'", "v2", "image"),
+        ("image: app, deploy: {replicas: '${X:-1}'}", "3", "mode.replicas"),
+        ("image: app, ports: ['${X:-80}:80']", "8080", "endpoint.ports"),
+    ],
+)
+def test_a_viewers_plan_shows_a_stored_value_as_unknown(callers, swarm, project, setting, value, path):
+    swarm("stack", "env", "set", "app", f"X={value}")
+    deploy(swarm, app := create(project / "app", f"name: app\nservices: {{web: {{{setting}}}}}"))
+    become_viewer(callers, swarm)
+    assert f"unknown: {path}" in swarm("stack", "plan", "--detailed-exitcode", str(app)).stdout
+    (app / "compose.yml").write_text(f"name: app\nservices: {{web: {{{setting}, cap_add: [KILL]}}}}")
+    swarm("stack", "plan", "--detailed-exitcode", str(app), code=3)
+
+
 def test_a_viewer_reads_a_label_unless_it_came_from_a_variable(callers, swarm, project):
     app = create(
         project / "app", "services: {web: {image: app, labels: ['users=a:${HASH}', team=checkout-team]}}"

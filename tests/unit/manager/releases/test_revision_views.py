@@ -26,6 +26,7 @@ FIELDS = {
             "images",
             "files",
             "bundles",
+            "build_sources",
         ),
         *("build_node", "protection_digest", "steps", "keeps_secrets", "skipped_steps", "accepted_risks"),
     ),
