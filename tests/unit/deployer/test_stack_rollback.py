@@ -211,7 +211,9 @@ def test_a_running_pre_deploy_blocks_the_next_deploy_until_it_is_cancelled(swarm
     write(project, {"web": hooked(1, "HANG")})
     swarm("stack", "deploy", "-d", "shop")
     write(project, {"web": service(2)})
-    assert "pyswarm stack cancel shop" in swarm("stack", "deploy", "shop", code=1).stderr
+    assert (
+        "pyswarm stack cancel shop" in swarm("stack", "deploy", "--timeout", "100ms", "shop", code=1).stderr
+    )
     swarm("service", "rm", "shop_web-pre-deploy-1-1")
     swarm("stack", "deploy", "shop")
     settled(swarm, (1, "failed"), (2, "succeeded"))
