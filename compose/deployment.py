@@ -21,6 +21,7 @@ lazy from compose.plan import (
     presume_versions,
     versions_in,
     with_builds,
+    with_hidden_changes,
     with_pauses,
     with_retries,
     with_unknown,
@@ -169,8 +170,9 @@ async def planned(
     stale = request.release.build_sources.keys() - set(answer.unchanged_builds)
     rebuilt = {spec.name for spec in specs.services if stale.intersection(spec.task.container.images)}
     specs, unknown = take_hidden(specs, current, numbers=hides_numbers) if refused else (specs, {})
-    if refused and (comparable := as_withheld(specs, current)):
+    if comparable := as_withheld(specs, current):
         specs = comparable  # otherwise every value would count as changed
+    if comparable and refused:
         warnings = ("this plan does not compare values: that requires the operator role",)
     versions = presume_versions(specs, current) if refused else versions_in(request, answer)
     specs = _with_kept_protection(specs, answer)
@@ -183,6 +185,8 @@ async def planned(
     plan = await planner(*given) if planner else plan_stack(*given, reveal=reveal)
     if not refused:
         plan = without_needed_secrets(plan, {each.name for each in answer.actions if each.action == "remove"})
+    if comparable:  # a deployer reads no values, but the leader has compared them
+        plan = with_hidden_changes(plan, {each.name for each in answer.actions if each.action == "update"})
     retried = {name for name, each in services.items() if each.retry}
     migrating = {name for name, each in services.items() if each.migrates}
     plan = with_builds(with_unknown(plan, unknown), rebuilt)

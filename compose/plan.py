@@ -227,6 +227,16 @@ def with_unknown(plan: StackPlan, fields: Mapping[tuple[str, str], tuple[str, ..
     return _map_changes(plan, marked)
 
 
+def with_hidden_changes(plan: StackPlan, updated: Collection[str]) -> StackPlan:
+    """Return the plan with the objects that the leader would update, although no difference is visible."""
+
+    def marked(change: Change) -> Change:
+        is_hidden = change.action == "unchanged" and change.name in updated
+        return replace(change, action="update", reason="a hidden value changes") if is_hidden else change
+
+    return _map_changes(plan, marked)
+
+
 def with_pauses(plan: StackPlan, pauses: Mapping[str, str]) -> StackPlan:
     """Return the plan with each service's `pause`, given by its name."""
 

@@ -39,7 +39,7 @@ async def fetch_inputs(client: Client, stack: str, preview: str | None = None) -
     if not stack:
         return StackInputs()
     try:
-        return StackInputs(stored=await client.variables(stack, reveal=True), key_owner=stack)
+        return StackInputs(stored=await client.deploy_variables(stack), key_owner=stack)
     except PermissionDenied:  # a viewer may still plan
         placeholders: dict[str, str] = {}
         with suppress(PermissionDenied):

@@ -101,7 +101,7 @@ async def generate(client: Client, stack: Stack) -> Stack:
         )
     recipes = [VariableRecipe(name=name, **recipe._asdict()) for name, recipe in missing(stack).items()]
     await client.generate_variables(stack.name, recipes)
-    stored = await client.variables(stack.name, reveal=True)
+    stored = await client.deploy_variables(stack.name)
     loader, inputs, _ = stack.origin
     values = {**inputs.stored, **{name: stored.get(name, "") for name in missing(stack)}}
     loaded = await asyncio.to_thread(loader.load, replace(inputs, stored=values))

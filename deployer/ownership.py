@@ -28,7 +28,7 @@ async def check(client: Client, stack: Stack, running: Sequence[ServiceSpec], on
     previous, previous_commit = None, ""
     if last := await _last_from_files(client, stack.name):
         previous, previous_commit = (
-            (await client.revision(stack.name, last.number)).content.sources,
+            (await client.revision(stack.name, last.number)).readable_sources,
             last.live_commit or last.commit,
         )
         if previous is None:  # a viewer gets no files, and can only plan

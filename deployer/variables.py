@@ -21,7 +21,7 @@ lazy from pyswarm.client import Client
 async def stored(client: Client, stack: str) -> Mapping[str, str]:
     """Return the stack's stored variables. A viewer gets none, nor does a preview before it exists."""
     try:
-        return await client.variables(stack, reveal=True)
+        return await client.deploy_variables(stack)
     except PermissionDenied:
         return {}
 
@@ -56,7 +56,7 @@ async def deployed_sources(client: Client, stack: str) -> tuple[int, StackSource
     revision = next((r for r in reversed(history) if r.applied_at and r.has_sources), None)
     if revision is None:
         return 0, StackSources()
-    return revision.number, (await client.revision(stack, revision.number)).content.sources or StackSources()
+    return revision.number, (await client.revision(stack, revision.number)).readable_sources or StackSources()
 
 
 async def overreach(client: Client, stack: Stack) -> str:

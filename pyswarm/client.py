@@ -726,6 +726,11 @@ class Client:
         request = api.VariablesRequest(stack=stack, reveal=reveal)
         return (await self._stub.unary(methods.VARIABLES, request)).values
 
+    async def deploy_variables(self, stack: str) -> Mapping[str, str]:
+        """Return the stored values with which to load the stack's files. A deployer gets them too."""
+        request = api.VariablesRequest(stack=stack, reveal=True, for_deploy=True)
+        return (await self._stub.unary(methods.VARIABLES, request)).values
+
     async def stack_key(self, stack: str, *, create: bool = False) -> str:
         """Return the public age key for a stack's SOPS files, or "" if it has none and `create` is false."""
         request = api.StackKeyRequest(stack=stack, create=create)

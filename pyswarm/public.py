@@ -74,6 +74,7 @@ CLIENT_METHODS: Mapping[str, str] = {
     "open_stack": "Let a closed copy act on the world",
     "close_stack": "Close it again",
     "variables": "Get a stack's stored variables",
+    "deploy_variables": "Get their values for loading the stack's files, also as a deployer",
     "change_variables": "Set or remove them",
     "pass_variables": "Store another stack's values of some",
     "generate_variables": "Store random values for those that have none",

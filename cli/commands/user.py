@@ -69,8 +69,8 @@ def _password(from_stdin: bool, prompt: str, *, needed: bool = True) -> str:
 @user.command(cls=OwnCommand)
 @click.argument("name", metavar="USER")
 @_role_option(
-    "Role: viewer (default), operator or admin, for all stacks or only the listed ones. Can be repeated. A guest "
-    "can only visit private domains."
+    "Role: viewer (default), deployer, operator or admin, for all stacks or only the listed ones. Can be repeated. "
+    "A guest can only visit private domains."
 )
 @_stdin_option
 def create(name: str, roles: tuple[str, ...], password_stdin: bool) -> Result[SavedUser]:

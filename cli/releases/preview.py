@@ -76,9 +76,9 @@ async def remove(client: Client, stack: str, names: Sequence[str], detach: bool)
 
     A branch gets its preview again with its next push. A preview that does not exist is no error."""
     user = (await client.info()).user
-    if user is not None and not any(grant.covers("operator", stack) for grant in user.grants):
+    if user is not None and not any(grant.covers("deployer", stack) for grant in user.grants):
         raise PermissionDenied(
-            f"{user.name} may not remove previews of {stack}: this requires the operator role for it"
+            f"{user.name} may not remove previews of {stack}: this requires the deployer role for it"
         )
     active = [each for record in await client.previews() if record.id == stack for each in record.active]
     existing = {each.stack: each for each in active} | {each.name: each for each in active}

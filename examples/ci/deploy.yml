@@ -1,5 +1,7 @@
 # A GitHub Actions workflow that deploys `main`.
 # Copy it to .github/workflows/ in your project. "In a CI job" in docs/guides/remote-access.md has the set-up.
+# Its user needs only the deployer role: `pyswarm user create ci --role deployer=shop`. A deploy with a risk then exits
+# with 4, and is left to a person.
 #
 # It makes no previews, because a branch's job could read production's values with this credential. For previews, let
 # the cluster follow the repository instead: see "One for each branch" in docs/guides/previews.md.

@@ -157,7 +157,14 @@ def limited(view: View, access: Access, request: DeployRequest, inputs: GitInput
         names = {name for author in authors for name in author.inputs}
         authors = without(authors, names - _used(request, inputs, authors))
     return LimitedAccess(
-        access.name, access.user_id, access.grants, access.until, request.stack, authors, inputs
+        access.name,
+        access.user_id,
+        access.grants,
+        access.until,
+        request.stack,
+        authors,
+        inputs,
+        held=access.held,
     )
 
 

@@ -28,7 +28,7 @@ def sandboxed(access: Access, view: View, command: NodeCommand, arguments: Mappi
     archive."""
     if not access.stacks("operator"):
         raise PermissionDenied(
-            f"{access.name} may not build images: this requires the admin role, or the operator role for a named stack"
+            f"{access.name} may not build images: this requires the admin role, or the deployer role for a named stack"
         )
     if arguments.get("mirror"):  # the client then sends an archive
         raise Invalid(

@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from manager.auth import images
+from manager.auth import deployers, images
 from manager.auth.command_permissions import arguments_of
 from manager.auth.rbac import Access
 from manager.core.state import View
@@ -54,6 +54,8 @@ def filter_result(access: Access, view: View, command: NodeCommand, text: str, m
     task = view.get(Task, str(arguments.get("task")))
     stack = stack_of(task) if task else ""
     if command.verb in _WITHOUT_VALUES or (task and access.may("operator", stack)):
+        return None
+    if command.verb in deployers.VERBS:  # no viewer may send them
         return None
     if hide := _RESULTS.get(command.verb):
         return hide(_Result(access, view, arguments, stack, mask), json.loads(text))

@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from manager import query
-from manager.auth import authors, reserved_secrets
+from manager.auth import authors, irreversible, reserved_secrets
 from manager.auth.rbac import Access, access_of
 from manager.core.controller import Controller
 from manager.core.factory import ObjectFactory
@@ -13,7 +13,8 @@ from manager.core.planner import Transaction
 from manager.core.staged import Disks, Staged
 from manager.core.state import View
 from pyswarm.api import DeployResponse
-from pyswarm.objects import Kind, Object, Reason
+from pyswarm.identity.stack_names import stack_of
+from pyswarm.objects import Kind, Object, Reason, StackPreviews
 from pyswarm.plumbing.clock import Clock
 from pyswarm.status.risks import find_unknown_acceptances, require_accepted
 from pyswarm.transport.rpc import Peer
@@ -40,6 +41,7 @@ class Permissions:
         """Make the transaction the caller's, and return the caller's permissions."""
         access = self.access(tx.view, peer)
         tx.by, tx.sees, tx.operates = access.name, access.sees, partial(access.may, "operator")
+        tx.only_deploys = access.only_deploys
         return access
 
     def authorized[T](
@@ -48,10 +50,12 @@ class Permissions:
         mutation: Callable[[Transaction], T],
         accepted_risks: Collection[str] | None = None,
         disks: Disks | None = None,
+        *,
+        is_trial: bool = False,
     ) -> Callable[[Transaction], T]:
         """Wrap a state change so that it runs with the caller's permissions. If it changes an object that the caller
         may not change, it raises PermissionDenied and has no effect. A refusing risk outside `accepted_risks` does the
-        same with Unconfirmed."""
+        same with Unconfirmed, unless this `is_trial`: a dry run is how a client learns the risks."""
 
         def authorized(tx: Transaction) -> T:
             access = self.begin(tx, peer)
@@ -63,7 +67,12 @@ class Permissions:
                 tx.risks = result.all_risks
             else:
                 tx.risks = (*self.find_risks(Staged(tx, self.factory, disks=disks or Disks())), *unknown)
-            require_accepted(tx.risks, accepted_risks or ())
+            # The record of the previews belongs to their original, which a change to a copy leaves alone.
+            stacks = {stack_of(each.obj) for each in tx.changes if not isinstance(each.obj, StackPreviews)}
+            if any(map(access.only_deploys, stacks)):
+                irreversible.check_risks(access.name, tx.risks, accepted_risks or ())
+            if not is_trial:
+                require_accepted(tx.risks, accepted_risks or ())
             if access.everything:
                 reserved_secrets.record_changed(tx, self.factory.unseal)
             else:

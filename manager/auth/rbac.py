@@ -7,16 +7,27 @@ other managers. A registered user is checked in three ways, always on the leader
 - Reads are filtered by `sees`: a role for one stack shows only that stack's objects.
 - Writes are checked inside their transaction, by looking at the objects that they changed. The user must be an operator
   of each object's stack, both before and after the change, and a service may use only objects that its stack owns or
-  that are shared with it (see also `manager.auth.privileges` and `manager.auth.claims`)."""
+  that are shared with it (see also `manager.auth.privileges` and `manager.auth.claims`).
+
+A deployer counts as an operator in the requests that `manager.auth.deployers` lists, and otherwise as a viewer."""
 
 import hashlib
 import hmac
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Self
 
-from manager.auth import counts, directories, previews, privileges, quotas, reserved_hosts, reserved_secrets
+from manager.auth import (
+    counts,
+    directories,
+    irreversible,
+    previews,
+    privileges,
+    quotas,
+    reserved_hosts,
+    reserved_secrets,
+)
 from manager.auth.claims import ClaimCheck
 from manager.core.built_in import DEFAULT_NETWORK
 from manager.core.state import Changed, View, named_volumes
@@ -72,6 +83,8 @@ class Access:
     """Whether a stack's objects may have names without its prefix, although the roles cover only certain stacks."""
     withheld: frozenset[str] = field(default=frozenset(), kw_only=True)
     """The closed stacks for which the user has a role, but none for their original. She may not read their data."""
+    held: tuple[Grant, ...] | None = field(default=None, kw_only=True)
+    """The user's own roles, if `grants` are those that `for_deploying` has lent her."""
 
     @property
     def everything(self) -> bool:
@@ -90,6 +103,17 @@ class Access:
         """Return the stacks for which the user has this role or a higher one. Only per-stack grants count, not
         cluster-wide ones."""
         return sorted({g.stack for g in self.grants or () if g.stack and RANK[g.role] >= RANK[role]})
+
+    def for_deploying(self) -> Self:
+        """Return the rights for a request that is part of deploying, in which a deployer counts as an operator."""
+        lent = tuple(replace(g, role="operator") for g in self.grants or () if g.role == "deployer")
+        return replace(self, grants=(*(self.grants or ()), *lent), held=self.grants) if lent else self
+
+    def only_deploys(self, stack: str) -> bool:
+        """Return whether the user is an operator of the stack only through `for_deploying`."""
+        if self.held is None or any(grant.covers("operator", stack) for grant in self.held):
+            return False
+        return self.may("operator", stack)
 
     def need(self, role: PersonRole, action: str) -> None:
         """Raise PermissionDenied unless the user has the role for at least one stack."""
@@ -147,8 +171,9 @@ class Access:
         if self.may("operator"):
             return
         if not self.may("operator", request.stack):
+            role = "operator" if self.held is None else "deployer"
             raise PermissionDenied(
-                f"{self.name} may not deploy stack {request.stack}: this requires the operator role for it"
+                f"{self.name} may not deploy stack {request.stack}: this requires the {role} role for it"
             )
         specs = (*request.services, *request.networks, *request.volumes, *request.secrets, *request.configs)
         for spec in specs:
@@ -208,6 +233,8 @@ class Access:
             is_left = changed.before is None and isinstance(changed.after, Volume) and changed.after.original
             if changed.after is not None and not is_left:  # the managers label what a removal leaves
                 claims.authorize(changed.before, changed.after)
+            if self.only_deploys(stack_of(changed.obj)):
+                irreversible.check_change(self.name, view, changed)
         self.check_quota(view, changes)
 
     def claim_check(self, view: View) -> ClaimCheck:
@@ -500,16 +527,17 @@ def access_of(view: View, peer: Peer, now: float, *, allow_idle: bool = False) -
         return Access(name=peer.by)
     users = view.cluster.users if view.cluster is not None else ()
     if peer.session:
-        return _access_of_user(view, *_signed_in(users, peer.session, now, allow_idle))
-    if peer.author_id:
-        return _access_of_user(view, _author(users, peer.author_id))
-    return _access_of_user(view, _user_by_id(users, peer.node_id))
+        access = _access_of_user(view, *_signed_in(users, peer.session, now, allow_idle))
+    elif peer.author_id:
+        access = _access_of_user(view, _author(users, peer.author_id))
+    else:
+        access = _access_of_user(view, _user_by_id(users, peer.node_id))
+    return access.for_deploying() if peer.is_deploying else access
 
 
 def _access_of_user(view: View, user: User, until: float = 0.0) -> Access:
-    grants = (
-        None if any(grant.role == "admin" for grant in user.grants) else _with_previews(view, user.grants)
-    )
+    is_admin = any(grant.role == "admin" for grant in user.grants)
+    grants = None if is_admin else (*_with_previews(view, user.grants), *_grant_filling(view, user))
     access = Access(name=user.name, user_id=user.identity, grants=grants, until=until)
     settings = {stack: view.stack(stack).copy_setting for stack in access.stacks("viewer")}
     withheld = (
@@ -525,6 +553,15 @@ def _with_previews(view: View, grants: tuple[Grant, ...]) -> tuple[Grant, ...]:
         for grant in grants
         for preview in view.stack(grant.stack).previews
     )
+
+
+def _grant_filling(view: View, user: User) -> Iterator[Grant]:
+    """Make a deployer an operator of her temporary copies until they start: her client loads their databases."""
+    for grant in (grant for grant in user.grants if grant.role == "deployer"):
+        for record in view.all(StackPreviews):
+            for copy in record.active if grant.covers("deployer", record.id) else ():
+                if copy.is_filling and copy.creator == user.name:
+                    yield Grant(role="operator", stack=copy.stack)
 
 
 def viewer_of(view: View, stacks: Iterable[str]) -> Access:

@@ -138,4 +138,6 @@ def is_open_to_operators(view: View, service: Service) -> bool:
 
 def _has_operator(view: View, stack: str) -> bool:
     users = view.cluster.users if view.cluster is not None else ()
-    return any(g.role == "operator" and g.stack in ("", stack) for user in users for g in user.grants)
+    return any(
+        g.role in ("deployer", "operator") and g.stack in ("", stack) for user in users for g in user.grants
+    )

@@ -17,7 +17,16 @@ from manager.auth.rbac import Access
 from manager.core.state import View
 from manager.secrets.stack_maskers import StackMaskers
 from pyswarm import specs
-from pyswarm.api import DeployRequest, Filter, NodeCommand, NodeReply, RevisionContent, RunningBuild
+from pyswarm.api import (
+    DeployRequest,
+    DeployResponse,
+    Filter,
+    NodeCommand,
+    NodeReply,
+    RevisionContent,
+    RunningBuild,
+    VariablesRequest,
+)
 from pyswarm.docker.labels import carries
 from pyswarm.identity.stack_names import has_stack_label, labels_of, read_stack_label, stack_of
 from pyswarm.objects import Argument, Cluster, Node, Object, Service, StackRevision, Task
@@ -50,6 +59,11 @@ class Withholding:
         match request, reply:
             case [NodeCommand() as command], NodeReply():
                 shown = reader.node_reply(command, reply)
+            case VariablesRequest(for_deploy=True), _:  # its handler has checked the role
+                shown = reply
+            case DeployRequest(), DeployResponse():  # the actions have her own images, which a rehearsal pins
+                shown = reader.value(reply, request.stack)
+                shown = replace(shown, actions=reply.actions, unchanged_builds=reply.unchanged_builds)
             case _:
                 shown = reader.value(reply, getattr(request, "stack", None) or None)
         return shown

@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import Any
 
 from manager import query
-from manager.auth import command_permissions, counts
+from manager.auth import command_permissions, counts, deployers
 from manager.auth.rbac import Access, access_of
 from manager.auth.visibility import filter_error, filter_response
 from manager.auth.withholding import Withholding
@@ -56,14 +56,14 @@ class Authorizer:
         access = await self._admit(method, request, peer) if peer.role == "user" else Access(name=peer.by)
         author = "" if method in _SESSION_METHODS else access.name
         with requested_by(author), self._filtering_errors(access):
-            response = await self._control.unary(method, request, peer)
+            response = await self._control.unary(method, request, self._acting(access, method, request, peer))
         return self._for_reader(access, request, response)
 
     def stream[RequestT, ResponseT](
         self, method: ServerStream[RequestT, ResponseT], request: RequestT, peer: Peer
     ) -> AsyncGenerator[ResponseT]:
         return self._admitted_stream(
-            method, request, peer, lambda: self._control.stream(method, request, peer)
+            method, request, peer, lambda acting: self._control.stream(method, request, acting)
         )
 
     def duplex[RequestT, ResponseT](
@@ -72,7 +72,7 @@ class Authorizer:
         received: list[RequestT] = []  # gets the first message, which says what is requested
         authorized = self._authorized_stream(requests, received, peer) if peer.role == "user" else requests
         return self._admitted_stream(
-            method, received, peer, lambda: self._control.duplex(method, authorized, peer)
+            method, received, peer, lambda _: self._control.duplex(method, authorized, peer)
         )
 
     async def _admitted_stream[ResponseT](
@@ -80,16 +80,24 @@ class Authorizer:
         method: AnyMethod,
         request: object,
         peer: Peer,
-        open_stream: Callable[[], AsyncGenerator[ResponseT]],
+        open_stream: Callable[[Peer], AsyncGenerator[ResponseT]],
     ) -> AsyncGenerator[ResponseT]:
         if peer.role == "user":
             access = await self._admit(method, request, peer)
-            messages = self._while_allowed(open_stream(), request, peer, access)
+            stream = open_stream(self._acting(access, method, request, peer))
+            messages = self._while_allowed(stream, request, peer, access)
         else:
-            messages = open_stream()
+            messages = open_stream(peer)
         async with aclosing(messages):
             async for message in messages:
                 yield message
+
+    def _acting(self, access: Access, method: AnyMethod, request: object, peer: Peer) -> Peer:
+        """Return the caller as the handler gets her."""
+        view = self._controller.state.view
+        if not access.everything and deployers.is_deploying(view, access, method, request):
+            return replace(peer, is_deploying=True)
+        return peer
 
     def _for_reader[ResponseT](self, access: Access, request: object, reply: ResponseT) -> ResponseT:
         """Return a response or a stream's item as the caller may read it. All of them pass here."""
@@ -142,6 +150,8 @@ class Authorizer:
         task that was authorized, so that it cannot resolve to another task later."""
         access = access_of(view, peer, self._clock.now())
         if isinstance(first, NodeCommand):
+            if deployers.is_deploying(view, access, methods.COMMAND, first):
+                access = access.for_deploying()
             return command_permissions.authorize(access, view, first)
         if first.start is None:
             return first

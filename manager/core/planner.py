@@ -39,6 +39,8 @@ class Transaction:
         """Whether that user may view an object."""
         self.operates: Callable[[str], bool] = lambda stack: True
         """Whether that user has the operator role for a stack."""
+        self.only_deploys: Callable[[str], bool] = lambda stack: False
+        """Whether that role is only lent to her as its deployer."""
         self.risks: tuple[Reason, ...] = ()
         """The risks of the change, once it has been authorized."""
         self.kept_guards: list[Reason] = []

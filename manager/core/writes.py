@@ -6,7 +6,7 @@ from dataclasses import replace
 from manager.core.controller import Controller
 from manager.core.free_names import RemovalPending
 from manager.core.planner import Transaction
-from pyswarm.api import ALL_RISKS, DeployRequest, DeployResponse, RollbackStackRequest
+from pyswarm.api import DeployResponse
 from pyswarm.plumbing.clock import Clock
 from pyswarm.plumbing.concurrency import within
 from pyswarm.status.reasons import quote
@@ -38,11 +38,6 @@ def dry_run[T](mutation: Callable[[Transaction], T], tx: Transaction) -> T:
         return mutation(tx)
     finally:
         tx.undo()
-
-
-def acceptances(request: DeployRequest | RollbackStackRequest) -> tuple[str, ...]:
-    """Return the risks that a release accepts. A dry run changes nothing, and is how a client learns them."""
-    return (ALL_RISKS,) if request.dry_run else request.accepted_risks or ()
 
 
 def with_all_warnings(response: DeployResponse) -> DeployResponse:

@@ -3,6 +3,7 @@
 Viewers see the history and the specs, without values. The files, which may hold passwords, are for
 the stack's operators. The values of secrets are for administrators who ask for them."""
 
+import posixpath
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
@@ -22,7 +23,9 @@ from pyswarm.api import (
 )
 from pyswarm.errors import NoSuchObject, PermissionDenied
 from pyswarm.objects import Config, ImageWatch, Secret, StackRevision
+from pyswarm.rules.secrets.values import HIDDEN
 from pyswarm.rules.stacks.generated_values import hide_values
+lazy from compose.recorded_values import parse_env_file, render_env_file
 
 
 def revisions(view: View, stack: str, access: Access) -> tuple[StackRevision, ...]:
@@ -73,6 +76,8 @@ def revision(
     content = unpack(factory, found.content) if found else contents.snapshot(view, stack)
     deployed = content.sources or StackSources()
     sources = content.sources if access.may("operator", stack) else None
+    is_outlined = content.sources and not sources and access.may("deployer", stack)
+    outline = _outline(deployed) if is_outlined else None
     if sources is not None:
         sources = _with_payloads(view, factory, sources, request.secrets)
     configs = ((each, view.get(Config, each.id)) for each in content.configs)
@@ -87,10 +92,29 @@ def revision(
         declared=() if found else tuple(map(without_auth, declared.services(view, factory, stack).values())),
     )
     # A viewer's reply is masked later, by whole texts, which a placeholder in them would prevent.
-    if access.may("operator", stack) and not (request.secrets or request.reveal):
+    reads_values = access.may("operator", stack) and not access.only_deploys(stack)
+    if reads_values and not (request.secrets or request.reveal):
         earlier = {name: deployed.variables.get(name, "") for name in deployed.generated_variables}
         content = hide_values(content, earlier, generated)
-    return GetRevisionResponse(revision=found and _for_clients(found, access), content=content)
+    return GetRevisionResponse(
+        revision=found and _for_clients(found, access), content=content, outline=outline
+    )
+
+
+def _outline(sources: StackSources) -> StackSources:
+    """Keep what a deploy compares to notice a missing file or variable: the names, and which values are empty."""
+
+    def hide(values: Mapping[str, str]) -> dict[str, str]:
+        return {
+            name: value if name == "COMPOSE_PROFILES" else value and HIDDEN for name, value in values.items()
+        }
+
+    def outlined(file: SourceFile) -> SourceFile:
+        has_variables = file.name in sources.env_files or posixpath.basename(file.name) == ".env"
+        values = parse_env_file(file, sources.variables) if has_variables else {}
+        return replace(file, data=render_env_file(hide(values)))
+
+    return replace(sources, files=tuple(map(outlined, sources.files)), variables=hide(sources.variables))
 
 
 def _with_payloads(view: View, factory: ObjectFactory, sources: StackSources, secrets: bool) -> StackSources:

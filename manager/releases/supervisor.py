@@ -12,7 +12,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 
-from manager.auth.rbac import access_of
+from manager.auth.rbac import Access, access_of
 from manager.core.controller import Controller, requested_by
 from manager.core.factory import ObjectFactory
 from manager.core.free_names import RemovalPending
@@ -186,9 +186,12 @@ class RevisionSupervisor:
         author = author_peer(owner.author, owner.author_id)
         for section in output:
             revision = release_logs.with_section(self._factory, revision, section)
-        steps.conclude(
-            tx, self._factory, revision, outcome, lambda: access_of(tx.view, author, tx.now), lost_images
-        )
+
+        def read_access() -> Access:
+            # A deployer's release was checked as a whole, and undoing it may lower only what it has raised.
+            return replace(access_of(tx.view, author, tx.now).for_deploying(), held=None)
+
+        steps.conclude(tx, self._factory, revision, outcome, read_access, lost_images)
         protection.report_openings(tx)
 
     async def _step_log(self, revision: StackRevision, outcome: Outcome) -> list[LogSection]:

@@ -452,6 +452,8 @@ def _remove_stack_objects(
             continue
         if isinstance(obj, (Service, Network)):
             tx.put(replace(obj, pending_delete=True))
+        elif isinstance(obj, Secret) and tx.only_deploys(stack) and not tx.view.stack(stack).preview:
+            continue  # its value may be nowhere else
         elif obj.id not in needed and not tx.view.revisions_with_file(obj.id):
             tx.delete(obj)
         else:

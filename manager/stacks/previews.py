@@ -1,7 +1,6 @@
 """Creates previews, keeps their settings, and begins their removal. The callers check the user's role."""
 
 import itertools
-import math
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace
@@ -107,6 +106,7 @@ def _new(tx: Transaction, record: StackPreviews, name: str, settings: PreviewSet
         name=name,
         label=_choose_label(tx.view, short, stack),
         created_at=tx.now,
+        creator=tx.by,
     )
 
 
@@ -155,6 +155,8 @@ def open_copy(
         lifetime=lifetime,
         seed=seed,
         is_rehearsal=is_rehearsal,
+        creator=tx.by,
+        is_filling=True,
     )
     put(tx, copy)
     if order := tx.view.get(StackOrder, name):  # an earlier stack of this name may have been opened
@@ -222,7 +224,7 @@ def remove(tx: Transaction, preview: Preview) -> DeployResponse:
 
 def remove_all(tx: Transaction, stack: str) -> list[Preview]:
     """Remove a stack's previews, with their settings and permissions, but no kept copy. Returns the previews."""
-    previews = [preview for preview in record_of(tx.view, stack).active if math.isfinite(preview.expires_at)]
+    previews = [preview for preview in record_of(tx.view, stack).active if not preview.is_kept]
     for preview in previews:
         remove(tx, preview)
     record = record_of(tx.view, stack)

@@ -61,7 +61,8 @@ class VariableService:
             access = access_of(view, peer, self.clock.now())
             _require(access, "operator" if request.reveal else "viewer", "read", request.stack)
             inputs = inputs_of(view, self.factory, request.stack)
-            replaced = list_replaced(view, self.factory, request.stack, self.clock.now())
+            now = self.clock.now()
+            replaced = () if request.for_deploy else list_replaced(view, self.factory, request.stack, now)
             return VariableValues(
                 replaced=tuple(old if request.reveal else replace(old, value="") for old in replaced),
                 values=inputs.variables if request.reveal else dict.fromkeys(inputs.variables, ""),

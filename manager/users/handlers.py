@@ -6,7 +6,7 @@ Users are stored in the cluster record (`pyswarm.objects.User`). Their permissio
 import asyncio
 import logging
 import secrets
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import replace
 from functools import partial
 
@@ -29,8 +29,9 @@ from pyswarm.api import (
 )
 from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import Conflict, Invalid, NoSuchObject, PermissionDenied, Unavailable
-from pyswarm.objects import SignedIn, User
+from pyswarm.objects import Grant, SignedIn, User
 from pyswarm.plumbing.clock import Clock
+from pyswarm.protocol import number_of
 from pyswarm.rules.domains.syntax import USER_NAME
 from pyswarm.rules.users.roles import check_grants
 from pyswarm.transport.rpc import Peer
@@ -205,6 +206,7 @@ class UserService:
 
 def stage_save(tx: Transaction, request: SaveUserRequest, digest: bytes = b"") -> User:
     """Create or change a user. `digest` is that of her new password, if she gets one."""
+    require_known_roles(tx.view, request.grants)
     users = users_of(tx.view)
     known = next((user for user in users if user.name == request.name), None)
     if known is None:
@@ -305,6 +307,15 @@ def _check_lengths(request: SignInRequest) -> None:
     ):
         if len(value) > limit:
             raise PermissionDenied(f"the {field} is longer than {limit} characters")
+
+
+def require_known_roles(view: View, grants: Iterable[Grant]) -> None:
+    """Raise Conflict while a manager of 0.10.0 could lead. It fails on any stored role that it does not know."""
+    versions = (node.description.engine_version for node in view.nodes() if node.manager_status)
+    if any(grant.role == "deployer" for grant in grants) and number_of("0.10.0") in map(number_of, versions):
+        raise Conflict(
+            "a manager of 0.10.0 does not know the deployer role: finish the cluster's upgrade first"
+        )
 
 
 def _check(request: SaveUserRequest) -> None:

@@ -81,12 +81,12 @@ def _describe_readable(staged: Staged, user: User) -> Iterator[str]:
     view, factory = staged.view, staged.factory
 
     is_admin = _is_admin(user)
-    operated = [grant.stack for grant in user.grants if grant.role == "operator"]
+    operated = [grant.stack for grant in user.grants if grant.role in ("deployer", "operator")]
 
     def operates(obj: Object) -> bool:
-        return _has_role(view, user, "operator", obj)
+        return _has_role(view, user, "deployer", obj)
 
-    # An operator reads a secret by mounting it, which she may also do with one that is lent to her stack.
+    # Whoever deploys reads a secret by mounting it, which she may also do with one that is lent to her stack.
     secrets = (
         secret
         for secret in view.secrets()

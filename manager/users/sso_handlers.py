@@ -24,6 +24,7 @@ from pyswarm.errors import Conflict, Invalid, PermissionDenied
 from pyswarm.objects import Issuer, Secret, SsoAccount, User
 from pyswarm.plumbing.clock import Clock
 from pyswarm.rules.domains.sign_in import CALLBACK_PATH
+from pyswarm.rules.users.roles import grants
 from pyswarm.rules.users.sso import MAX_TEXT, check_settings
 from pyswarm.specs import ClusterSpec, SecretSpec, SsoProvider, SsoSettings
 from pyswarm.transport.rpc import Peer
@@ -63,6 +64,8 @@ class SsoService:
             previous, settings = tx.view.settings.sso, None
             if request.settings is not None:
                 settings, secret = self._setting(tx.view, request.settings, request.client_secret)
+                roles = " ".join((*settings.groups.values(), *settings.emails.values())).split()
+                handlers.require_known_roles(tx.view, grants(roles))
                 settings = replace(settings, endpoints=endpoints or (previous.endpoints if previous else ()))
                 if tx.view.by_name(Secret, secret.name) is None:
                     self._factory.secret(tx, secret)

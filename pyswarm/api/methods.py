@@ -178,7 +178,7 @@ class Method[RequestT, ResponseT]:
     roles: frozenset[Role] = frozenset()
     user_role: UserRole = "admin"
     """The role that a registered user needs, for at least one stack, to call this method of the Control service. The
-    handler checks the objects that the call touches."""
+    handler checks the objects that the call touches. For what `deployer` admits, see `manager.auth.deployers`."""
     repeatable: bool = False
     """Whether the method is read-only or idempotent."""
     read_request: RequestT | None = None
@@ -325,26 +325,26 @@ UNLOCK_KEY = _once(
 )
 ISSUE_CLIENT = _once("IssueClient", IssueClientRequest, IssueClientResponse, "viewer", leaves=work.nothing)
 """Only an administrator gets a certificate for another user."""
-DEPLOY = _once("Deploy", DeployRequest, DeployResponse, "operator", leaves=work.deploy)
-UPLOAD_BUNDLE = _repeatable("UploadBundle", UploadBundleRequest, UploadBundleResponse, "operator")
-REMOVE_STACK = _once("RemoveStack", RemoveStackRequest, DeployResponse, "operator", leaves=work.removal)
+DEPLOY = _once("Deploy", DeployRequest, DeployResponse, "deployer", leaves=work.deploy)
+UPLOAD_BUNDLE = _repeatable("UploadBundle", UploadBundleRequest, UploadBundleResponse, "deployer")
+REMOVE_STACK = _once("RemoveStack", RemoveStackRequest, DeployResponse, "deployer", leaves=work.removal)
 CANCEL_RELEASE = _once(
-    "CancelRelease", CancelReleaseRequest, DeployResponse, "operator", leaves=work.cancellation
+    "CancelRelease", CancelReleaseRequest, DeployResponse, "deployer", leaves=work.cancellation
 )
-ABANDON_DEPLOY = _once("AbandonDeploy", AbandonDeployRequest, Empty, "operator", leaves=work.nothing)
+ABANDON_DEPLOY = _once("AbandonDeploy", AbandonDeployRequest, Empty, "deployer", leaves=work.nothing)
 ROLLBACK_STACK = _once(
-    "RollbackStack", RollbackStackRequest, DeployResponse, "operator", leaves=work.rollback
+    "RollbackStack", RollbackStackRequest, DeployResponse, "deployer", leaves=work.rollback
 )
 REVISIONS = _repeatable("Revisions", RevisionsRequest, RevisionsResponse, "viewer")
-GET_RELEASE_LOG = _repeatable("GetReleaseLog", ReleaseLogRequest, ReleaseLog, "operator")
+GET_RELEASE_LOG = _repeatable("GetReleaseLog", ReleaseLogRequest, ReleaseLog, "deployer")
 RESTORE_POINTS = _repeatable("Moments", RestorePointsRequest, RestorePointsResponse, "viewer")
 PLAN_RESTORE = _repeatable("PlanRestore", PlanRestoreRequest, RestorePlan, "operator")
 DOWNLOAD = ServerStream(
-    "Control", "Download", DownloadRequest, DownloadProgress, _CONTROL, user_role="operator"
+    "Control", "Download", DownloadRequest, DownloadProgress, _CONTROL, user_role="deployer"
 )
-PLAN_REFRESH = _repeatable("PlanRefresh", PlanRefreshRequest, RefreshPlan, "operator")
+PLAN_REFRESH = _repeatable("PlanRefresh", PlanRefreshRequest, RefreshPlan, "deployer")
 COPY_VOLUMES = ServerStream(
-    "Control", "CopyVolumes", CopyVolumesRequest, DownloadProgress, _CONTROL, user_role="operator"
+    "Control", "CopyVolumes", CopyVolumesRequest, DownloadProgress, _CONTROL, user_role="deployer"
 )
 GET_REVISION = _repeatable("GetRevision", GetRevisionRequest, GetRevisionResponse, "viewer")
 """The revision's files need the operator role."""
@@ -361,7 +361,7 @@ GIT_WEBHOOK = _once("GitWebhook", GitWebhookRequest, Empty, "admin", leaves=work
 VARIABLES = _repeatable("Variables", VariablesRequest, VariableValues, "viewer")
 """The values need the operator role."""
 GENERATE_VARIABLES = _once(
-    "GenerateVariables", GenerateVariablesRequest, VariableValues, "operator", leaves=work.nothing
+    "GenerateVariables", GenerateVariablesRequest, VariableValues, "deployer", leaves=work.nothing
 )
 CHANGE_VARIABLES = _once(
     "ChangeVariables", ChangeVariablesRequest, RisksResponse, "operator", leaves=work.nothing
@@ -371,14 +371,14 @@ CHECK_VARIABLES = _repeatable("CheckVariables", ChangeVariablesRequest, DataWarn
 CHECK_RESTORE = _repeatable("CheckRestore", CheckRestoreRequest, DataWarnings, "operator")
 REBOOT_NODES = _once("RebootNodes", RebootNodesRequest, RisksResponse, "admin", leaves=work.reboot)
 REPLACE_DATA = _once(
-    "RefillVolumes", ReplacementRequest, ReplacementResponse, "operator", leaves=work.replacement
+    "RefillVolumes", ReplacementRequest, ReplacementResponse, "deployer", leaves=work.replacement
 )
 CHECK_RISKS = _repeatable("CheckRisks", CheckRisksRequest, RisksResponse, "operator")
 PREVIEWS = _repeatable("Previews", Empty, PreviewsResponse, "viewer")
-OPEN_PREVIEW = _once("OpenPreview", PreviewRequest, Preview, "operator", leaves=work.nothing)
-COPY_STACK = _once("CopyStack", CopyStackRequest, CopyPlan, "operator", leaves=work.copy)
+OPEN_PREVIEW = _once("OpenPreview", PreviewRequest, Preview, "deployer", leaves=work.nothing)
+COPY_STACK = _once("CopyStack", CopyStackRequest, CopyPlan, "deployer", leaves=work.copy)
 ALLOW_IN_PREVIEWS = _once("AllowInPreviews", AllowInPreviewsRequest, Empty, "admin", leaves=work.nothing)
-STACK_KEY = _once("StackKey", StackKeyRequest, StackKeyResponse, "operator", leaves=work.nothing)
+STACK_KEY = _once("StackKey", StackKeyRequest, StackKeyResponse, "deployer", leaves=work.nothing)
 SET_UP_BACKUPS = _once("SetUpBackups", SetUpBackupsRequest, SetUpBackupsResponse, "admin", leaves=work.backup)
 BACK_UP_IMAGES = _once("BackUpImages", Empty, Empty, "admin", leaves=work.backup)
 SEND_STATE = _once("SendState", Empty, Empty, "admin", leaves=work.backup)

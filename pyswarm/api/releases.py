@@ -208,6 +208,12 @@ class GetRevisionResponse(Message):
     revision: StackRevision | None = None
     """The requested revision's record; None if the stack's current state was requested."""
     content: RevisionContent = field(default_factory=RevisionContent)
+    outline: StackSources | None = None
+    """For a deployer, in place of the content's sources: the names of their files and variables."""
+
+    @property
+    def readable_sources(self) -> StackSources | None:
+        return self.content.sources or self.outline
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -11,6 +11,8 @@ class VariablesRequest(Message):
     stack: str
     reveal: bool = False
     """Include the values, which needs the operator role. Otherwise they are empty."""
+    for_deploy: bool = False
+    """Reveal only the present values, for interpolation. The deployer role is enough for that."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

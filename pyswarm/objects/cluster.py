@@ -59,10 +59,10 @@ class RootCA(Message):
     """Set while the root is being rotated."""
 
 
-PersonRole = Literal["viewer", "operator", "admin"]
-"""A viewer can read. An operator can also deploy, scale and restart. An admin can do everything, including managing
-nodes and users."""
-RANK: Mapping[PersonRole, int] = {"viewer": 1, "operator": 2, "admin": 3}
+PersonRole = Literal["viewer", "deployer", "operator", "admin"]
+"""A viewer can read. A deployer can also deploy, but do nothing irreversible. An operator can make any change to a
+stack, and read its values. An admin can do everything, including managing nodes and users."""
+RANK: Mapping[PersonRole, int] = {"viewer": 1, "deployer": 2, "operator": 3, "admin": 4}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

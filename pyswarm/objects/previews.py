@@ -83,6 +83,14 @@ class Preview(Message):
     """For a temporary copy: the source of its random values, encrypted."""
     is_rehearsal: bool = False
     """Whether it is a temporary copy for trying a release. It has no public host, and `keep` only renews its lease."""
+    creator: str = ""
+    """The name of the user who made it, or "" if the managers did."""
+    is_filling: bool = False
+    """For a temporary copy: whether its creator's client is still giving it its data."""
+
+    @property
+    def is_kept(self) -> bool:
+        return self.is_copy and not self.lifetime
 
     @property
     def host(self) -> str:

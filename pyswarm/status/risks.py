@@ -80,6 +80,17 @@ class RiskCode(StrEnum):
 ADDED_WRITERS = frozenset({Code.SECOND_WRITER, Code.NEW_SHARED_VOLUME, Code.SECOND_DATABASE_SERVER})
 OPENINGS = frozenset({Code.DOMAIN_OPENED, Code.GUARD_LOWERED, Code.GUARD_EDITED, Code.GUARD_BYPASSED})
 LEFT_DATA = frozenset({Code.DATA_LEFT_IN_VOLUME, Code.DATA_LEFT_ON_NODE, RiskCode.DATA_UNUSED})
+LOWERED_PROTECTION = frozenset(
+    {
+        Code.GUARD_EDITED,
+        RiskCode.BACKUPS_END,
+        RiskCode.BACKUP_SCHEDULE_ENDS,
+        RiskCode.BACKUP_HOOK_REMOVED,
+        RiskCode.REPLICAS_END,
+        RiskCode.FAILOVER_ENDS,
+    }
+)
+"""These only warn an operator, who can turn the protection on again. They refuse a deployer."""
 
 
 class Verdict(Enum):
@@ -221,14 +232,12 @@ def name_refusing(risks: Iterable[Reason]) -> tuple[str, ...]:
 
 def select_questions(risks: Iterable[Reason], accepted: Collection[str] = ()) -> list[Reason]:
     """Return the risks to ask a user about. A new shared volume needs no question, since it has no data."""
-    return [
-        risk for risk in risks if risk.code != Code.NEW_SHARED_VOLUME and not _is_accepted(risk, accepted)
-    ]
+    return [risk for risk in risks if risk.code != Code.NEW_SHARED_VOLUME and not is_accepted(risk, accepted)]
 
 
 def require_accepted(risks: Iterable[Reason], accepted: Collection[str]) -> None:
     """Raise Unconfirmed unless every refusing risk is accepted."""
-    if refused := [risk for risk in risks if is_refusing(risk) and not _is_accepted(risk, accepted)]:
+    if refused := [risk for risk in risks if is_refusing(risk) and not is_accepted(risk, accepted)]:
         cause = "these risks" if len(refused) > 1 else "this risk"
         described = [
             (risk_name(risk.code), phrase("{}{}", describe_risk(risk), _describe_safe_way(risk)))
@@ -254,5 +263,5 @@ def _describe_safe_way(risk: Reason) -> str:
     return ""
 
 
-def _is_accepted(risk: Reason, accepted: Collection[str]) -> bool:
+def is_accepted(risk: Reason, accepted: Collection[str]) -> bool:
     return ALL_RISKS in accepted or risk_name(risk.code) in accepted or risk_id(risk) in accepted

@@ -179,6 +179,8 @@ class Peer:
     """The Unix time at which the caller's context expires, if it has less than the default lifetime; otherwise 0."""
     protocol: int | None = field(default=protocol.PROTOCOL, compare=False)
     """The protocol number that the caller has stated. A forwarded call states the original caller's."""
+    is_deploying: bool = False
+    """Whether the leader has found that the deployer role allows this call. No caller can state it."""
 
 
 def author_peer(name: str, author_id: str) -> Peer:

@@ -290,10 +290,10 @@ def _content(file: SourceFile) -> str | dict[str, str]:
 ROUTES = (
     Route("GET", "/api/stacks/{name}/revisions", history),
     Route("GET", "/api/stacks/{name}/revisions/{number}/diff", diff),
-    Route("GET", "/api/stacks/{name}/revisions/{number}/rollback", rollback_plan, needs="operator"),
-    Route("POST", "/api/stacks/{name}/revisions/{number}/rollback", rollback, needs="operator"),
-    Route("POST", "/api/stacks/{name}/cancel", cancel, needs="operator"),
-    Route("GET", "/api/stacks/{name}/release-log", release_log, needs="operator"),
+    Route("GET", "/api/stacks/{name}/revisions/{number}/rollback", rollback_plan, needs="deployer"),
+    Route("POST", "/api/stacks/{name}/revisions/{number}/rollback", rollback, needs="deployer"),
+    Route("POST", "/api/stacks/{name}/cancel", cancel, needs="deployer"),
+    Route("GET", "/api/stacks/{name}/release-log", release_log, needs="deployer"),
     Route("GET", "/api/stacks/{name}/outside-files", outside_files),
     Route("GET", "/api/stacks/{name}/files", files, needs="operator"),
 )

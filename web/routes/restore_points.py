@@ -197,5 +197,5 @@ ROUTES = (
     Route("GET", "/api/removed-stacks", removed_stacks),
     Route("GET", "/api/stacks/{name}/restore-points", points),
     Route("GET", "/api/stacks/{name}/restore", restore, needs="operator"),
-    Route("GET", "/api/stacks/{name}/copy", copy, needs="operator"),
+    Route("GET", "/api/stacks/{name}/copy", copy, needs="deployer"),
 )

@@ -9,7 +9,7 @@ import { notify } from "./notices.js";
 import { badge, empty, linkTo, since } from "./parts.js";
 import { cancelButton, logButton, readHistory } from "./release.js";
 import { go, title } from "./router.js";
-import { mayOperate } from "./session.js";
+import { mayDeploy, mayOperate } from "./session.js";
 import { read } from "./store.js";
 import { withQuery, withSeen } from "./transport.js";
 import { View } from "./view.js";
@@ -62,7 +62,7 @@ customElements.define(
     }
 
     get #rollingBack() {
-      return this.route.query.has("rollback") && mayOperate(this.#stack);
+      return this.route.query.has("rollback") && mayDeploy(this.#stack);
     }
 
     opened() {
@@ -135,7 +135,7 @@ customElements.define(
           { class: "row title" },
           h("h1", { class: "grow" }, `History of ${name}`),
           h("a", { class: "button", href: linkTo.stack(name) }, icon("stacks"), "Show stack"),
-          mayOperate(this.#stack) && history?.target && h("a", { class: this.#rollingBack ? "button" : "button primary", href: this.#link(history.target, "?rollback") }, icon("back"), "Roll back"),
+          mayDeploy(this.#stack) && history?.target && h("a", { class: this.#rollingBack ? "button" : "button primary", href: this.#link(history.target, "?rollback") }, icon("back"), "Roll back"),
         ),
         error && h("p", { class: "refused", role: "alert" }, withCode(error)),
         warnings.map(warningLine),
@@ -198,10 +198,10 @@ customElements.define(
           h("h2", {}, `Revision ${number}`),
           h("span", { class: "grow" }),
           logButton(this.#stack, chosen),
-          chosen.has_failed_step && number === current && mayOperate(this.#stack) && h("a", { class: "button", href: this.#link(chosen.restores, `?rollback&skip=${encodeURIComponent(chosen.failed_service)}`) }, "Roll back without this step"),
+          chosen.has_failed_step && number === current && mayDeploy(this.#stack) && h("a", { class: "button", href: this.#link(chosen.restores, `?rollback&skip=${encodeURIComponent(chosen.failed_service)}`) }, "Roll back without this step"),
           chosen.going && cancelButton(this.#stack, chosen),
           mayOperate(this.#stack) && chosen.has_files && h("a", { class: "button", href: `/deploy?${new URLSearchParams({ stack: this.#stack, revision: number })}` }, icon("deploy"), "Edit files"),
-          mayOperate(this.#stack) && chosen.applied && number !== current && h("a", { class: "button", href: this.#link(number, "?rollback") }, icon("back"), "Roll back to this"),
+          mayDeploy(this.#stack) && chosen.applied && number !== current && h("a", { class: "button", href: this.#link(number, "?rollback") }, icon("back"), "Roll back to this"),
         ),
         chosen.error && h("p", { class: "refused" }, withCode(chosen.error), !chosen.applied && ". No service was changed."),
         chosen.rolled_back_by > 0 && h("p", {}, `It was rolled back automatically by revision ${chosen.rolled_back_by}.`),

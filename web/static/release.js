@@ -7,7 +7,7 @@ import { icon } from "./icons.js";
 import { plain } from "./logtext.js";
 import { linkTo } from "./parts.js";
 import { confirmPlan } from "./plan.js";
-import { mayOperate } from "./session.js";
+import { mayDeploy } from "./session.js";
 import { read } from "./store.js";
 
 const PHASES = { build: "Build", pre_deploy: "Migration (pre_deploy)", task: "Failed task" };
@@ -52,11 +52,11 @@ export function releaseCard(stack) {
 export function cancelButton(stack, release) {
   const body = release.number ? { number: release.number } : { commit: release.commit };
   const onclick = () => confirmPlan(`Cancel ${nameOf(release)} of ${stack}?`, "POST", pathOf(stack, "cancel"), { yes: "Cancel release", no: "Let it continue", danger: true, body, done: `Cancelled ${nameOf(release)}.` });
-  return mayOperate(stack) && h("button", { class: "button", key: "cancel", onclick }, icon("stop"), "Cancel release");
+  return mayDeploy(stack) && h("button", { class: "button", key: "cancel", onclick }, icon("stop"), "Cancel release");
 }
 
 export function logButton(stack, release) {
-  return mayOperate(stack) && h("button", { class: "button", key: "log", onclick: () => showLog(stack, release) }, icon("logs"), "Release log");
+  return mayDeploy(stack) && h("button", { class: "button", key: "log", onclick: () => showLog(stack, release) }, icon("logs"), "Release log");
 }
 
 function showLog(stack, release) {

@@ -7,7 +7,7 @@ import { h, withCode } from "./dom.js";
 import { notify, notifyError } from "./notices.js";
 import { facts, linkTo, since } from "./parts.js";
 import { riskField } from "./plan.js";
-import { mayOperate } from "./session.js";
+import { mayDeploy, mayOperate } from "./session.js";
 import { read } from "./store.js";
 
 const KINDS = { backup: "Backup", checkpoint: "Checkpoint", replaced: "Replaced data", removed: "Removal", log: "PostgreSQL's log" };
@@ -32,7 +32,7 @@ export function restorePointItem(stack, { id, kind, at, time, revision, volume, 
   return h(
     "li",
     { class: "restore-point", key: id ?? `${volume} ${at}` },
-    h("span", { class: "row" }, h("strong", { class: "grow" }, KINDS[kind]), mayOperate(stack) && [Boolean(summary?.desired) && !summary.preview && copyButton(), restoreButton()]),
+    h("span", { class: "row" }, h("strong", { class: "grow" }, KINDS[kind]), mayDeploy(stack) && Boolean(summary?.desired) && !summary.preview && copyButton(), mayOperate(stack) && restoreButton()),
     Boolean(notes) && h("span", { class: "break" }, volume && `${volume}: `, notes),
     h("span", { class: "muted small" }, !id && "until ", time),
     id && h("span", { class: "muted small" }, since(at), " ago", revision > 0 && ` · with revision ${revision}`),

@@ -2,7 +2,7 @@
 
 import { cluster } from "./cluster.js";
 
-const RANK = { viewer: 0, operator: 1, admin: 2 };
+const RANK = { viewer: 0, deployer: 1, operator: 2, admin: 3 };
 
 export const session = { user: null, cluster: {}, node: "", version: "", auth: "token" };
 
@@ -12,9 +12,14 @@ export function may(role) {
 }
 
 /** Returns whether the user may change a stack, or with "" what is in none. A role for a stack covers its previews. */
-export function mayOperate(stack) {
+export const mayOperate = (stack) => mayFor("operator", stack);
+
+/** Returns whether the user may roll a stack back, cancel its release or copy it. */
+export const mayDeploy = (stack) => mayFor("deployer", stack);
+
+function mayFor(role, stack) {
   const { stacks = [] } = session.user ?? {};
-  return may("operator") && (stacks.length === 0 || stacks.includes(stack) || stacks.includes(cluster.get("stack", stack)?.preview?.of));
+  return may(role) && (stacks.length === 0 || stacks.includes(stack) || stacks.includes(cluster.get("stack", stack)?.preview?.of));
 }
 
 let isEnding = false;

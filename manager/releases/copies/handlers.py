@@ -119,6 +119,8 @@ class CopyService:
             access=self.permissions.access(tx.view, peer),
         )
         response = self.permissions.authorized(peer, stage, [ALL_RISKS])(tx)
+        if request.action == "start":
+            previews.put(tx, replace(_find_copy(tx.view, copy.stack, copy.of), is_filling=False))
         if copy.is_rehearsal and response.stack_revision:
             require_domains(tx, copy.of, deploy, response.stack_revision.number)
         return replace(plan, revision=None if request.action == "plan" else response.stack_revision)

@@ -17,7 +17,7 @@ from manager.core.planner import Transaction
 from manager.core.sealed import inputs_of
 from manager.core.staged import Staged
 from manager.core.state import View
-from manager.core.writes import acceptances, dry_run, when_free, with_all_warnings
+from manager.core.writes import dry_run, when_free, with_all_warnings
 from manager.data.backups.announcements import announce_directories, find_added_directories
 from manager.data.backups.scheduler import notes_on_existing_backups
 from manager.data.restore_points.checkpoint_plan import CheckpointPlan
@@ -34,7 +34,6 @@ from manager.secrets import left_variables
 from manager.stacks import changes as stack_changes
 from manager.stacks import previews, purging, variables
 from pyswarm.api import (
-    ALL_RISKS,
     AbandonDeployRequest,
     DeployAction,
     DeployRequest,
@@ -103,7 +102,9 @@ class DeployService:
                 preview_deploys.reopen_preview(tx, access, request.preview)
             source_before = tx.view.stack(request.stack).repository
             stage = partial(self.stage_deploy, request=request, peer=peer)
-            response = self.permissions.authorized(peer, stage, acceptances(request))(tx)
+            response = self.permissions.authorized(
+                peer, stage, request.accepted_risks, is_trial=request.dry_run
+            )(tx)
             order.note_pinned_services(tx, as_written)
             for owner, names in left_variables.select_used(tx.view, self.factory, request).items():
                 variables.adopt(tx, owner, names)
@@ -151,7 +152,7 @@ class DeployService:
     async def _with_surveyed_risks(self, request: DeployRequest, peer: Peer) -> DeployRequest:
         """Find out before anything changes whether the nodes have room for the checkpoint of a migration."""
         stage = partial(self.stage_deploy, request=replace(request, dry_run=True), peer=peer)
-        trial = partial(dry_run, self.permissions.authorized(peer, stage, [ALL_RISKS]))
+        trial = partial(dry_run, self.permissions.authorized(peer, stage, is_trial=True))
         plan = await self._survey(request, await when_free(self.controller, self.clock, trial))
         found = checkpoint_need.list_risks(request.stack, plan) if plan else ()
         return replace(request, release=replace(request.release, risks=(*request.release.risks, *found)))

@@ -42,7 +42,7 @@ class PreviewService:
             # A preview keeps its settings until the deploy is submitted, because its build may fail.
             existing = not request.dry_run and previews.record_of(tx.view, request.stack).named(request.name)
             wanted = replace(request, settings=existing.settings) if existing else request
-            return open_preview(tx, self.permissions.access(tx.view, peer), wanted)
+            return open_preview(tx, self.permissions.begin(tx, peer), wanted)
 
         return await self.controller.submit(lambda tx: dry_run(write, tx) if request.dry_run else write(tx))
 

@@ -13,7 +13,7 @@ from manager.core.planner import Transaction
 from manager.core.sealed import inputs_of, unpack
 from manager.core.staged import Staged
 from manager.core.state import View
-from manager.core.writes import acceptances, dry_run, when_free, with_all_warnings
+from manager.core.writes import dry_run, when_free, with_all_warnings
 from manager.images.inventory import Inventory
 from manager.releases import order, reading, rollbacks, steps
 from manager.releases.git import sources as git_sources
@@ -81,7 +81,7 @@ class RevisionService:
         await self.supervisor.advance(request.stack)
         stage = partial(self.stage_rollback, request=request, peer=peer)
         mutation = await self.inventory.guarded(
-            self.permissions.authorized(peer, stage, acceptances(request))
+            self.permissions.authorized(peer, stage, request.accepted_risks, is_trial=request.dry_run)
         )
         if request.dry_run:
             mutation = partial(dry_run, mutation)

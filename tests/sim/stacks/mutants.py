@@ -406,7 +406,7 @@ RISK_MUTANTS = {
     ),
     "any name accepts every risk": Mutant(
         risks,
-        "_is_accepted",
+        "is_accepted",
         lambda risk, accepted: bool(accepted),
         "a request goes ahead",
         History((), (Step(deploy_database_port, answer=Answer.ACCEPT_OTHERS),)),

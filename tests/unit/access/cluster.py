@@ -44,6 +44,7 @@ from tests.memory_store import MemoryStore
 USERS = {
     "viewer": Grant(role="viewer"),
     "owner": Grant(role="operator", stack="shop"),
+    "deployer": Grant(role="deployer", stack="shop"),
     "neighbour": Grant(role="operator", stack="blog"),
     "operator": Grant(role="operator"),
     "admin": Grant(role="admin"),
@@ -180,9 +181,12 @@ class Cluster:
     def store_written(self):
         return self._controller.state.revision != self._revision
 
+    def list_demands(self):
+        """Return what the agent was asked for, except look-ups."""
+        return set(self._demands) - LOOK_UPS
+
     def agent_reached(self):
-        """Return whether the agent was asked for more than a look-up."""
-        return bool(set(self._demands) - LOOK_UPS)
+        return bool(self.list_demands())
 
     async def restore(self):
         """Undo the changes of the last request."""

@@ -35,6 +35,14 @@ class Row:
     """Text of the error with which the request ends for those who are allowed to make it."""
     waits: bool = False
     """Whether the answer waits for a container. The request then counts as allowed once it writes to the store."""
+    deployer: str = ""
+    """The symbol for a deployer of shop, if she is more than its viewer."""
+
+    @property
+    def for_deployer(self):
+        """The symbols that a deployer of shop may get. By default, she is refused whatever a viewer is."""
+        viewer, owner, *_ = self.expected.split()
+        return {self.deployer} if self.deployer else {owner} if viewer == "+" else {"-", "?", "0"}
 
     @property
     def refused(self):

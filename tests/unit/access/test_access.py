@@ -47,11 +47,17 @@ async def test_every_caller_gets_what_the_table_says(cluster, section):
     wrong = []
     for row in getattr(table, section):
         answers = {name: await attempt(cluster, row, cluster.callers[name]) for name in CALLERS}
-        for (name, answer), expected in zip(answers.items(), row.expected.split(), strict=True):
+        answers["deployer"] = await attempt(cluster, row, cluster.callers["deployer"])
+        for (name, answer), expected in zip(
+            answers.items(), (*row.expected.split(), row.for_deployer), strict=True
+        ):
             found = symbol(cluster, row, answer, answers["admin"])
-            if found != expected:
+            if found not in expected:
                 wrong.append(f"{row.name}: {name} got {found}, not {expected}: {answer}"[:300])
-            if name not in ("owner", "operator", "admin") and any(text in answer[1] for text in CONFIDENTIAL):
+            reads_values = name in ("owner", "operator", "admin") or (
+                name == "deployer" and row is table.INTERPOLATED
+            )
+            if not reads_values and any(text in answer[1] for text in CONFIDENTIAL):
                 wrong.append(f"{row.name}: {name} read a secret or a variable")
             if name in ("neighbour", "worker", "nobody") and "GREETING" in answer[1]:
                 wrong.append(f"{row.name}: {name} read the environment of shop")

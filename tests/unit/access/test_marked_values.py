@@ -105,7 +105,9 @@ CLI_SHOWS = {
     # An operator could read the same in the container.
     *allow(VALUES | SECRETS, OPERATORS, "logs, stack logs, compose logs"),
     # They print the user's own files and shell variables, and nothing that the cluster stores.
-    *allow(VALUES - {"stored", "generated"}, CALLERS, "stack config, compose config, stack import"),
+    *allow(
+        VALUES - {"stored", "generated"}, (*CALLERS, "deployer"), "stack config, compose config, stack import"
+    ),
 }
 """Where a marked value may appear, and must. No output has a credential."""
 
@@ -256,7 +258,8 @@ async def test_rpcs_node_commands_and_routes(cluster):
     search = Search(cluster, API_SHOWS)
     for row in (*table.RPCS, *table.VERBS, *table.ENGINE, *table.WEB, *FURTHER_ROWS):
         sent = replace(row, waits=True) if row.name == "WS /api/backups/new" else row  # `shop` has backups
-        for user in "viewer", *(user for user in CALLERS[1:] if user not in row.refused):
+        deployers = () if row is table.INTERPOLATED else ("deployer",)
+        for user in "viewer", *deployers, *(user for user in CALLERS[1:] if user not in row.refused):
             _, text, _ = await attempt(cluster, sent, cluster.callers[user])
             search.read(row.name, user, text)
     search.check_hidden()
@@ -288,7 +291,13 @@ def list_forms(line):
 @pytest.mark.parametrize(
     # A command can only print what the user's RPCs return, which are searched for every role above.
     "user",
-    ["admin", *(pytest.param(user, marks=pytest.mark.extended) for user in ("viewer", "owner", "operator"))],
+    [
+        "admin",
+        *(
+            pytest.param(user, marks=pytest.mark.extended)
+            for user in ("viewer", "deployer", "owner", "operator")
+        ),
+    ],
 )
 async def test_commands(cluster, user):
     search = Search(cluster, CLI_SHOWS)
