@@ -7,12 +7,14 @@ from typing import TypedDict
 from cli.app import current_app, show_warning, warn
 from pyswarm.errors import PyswarmError
 from pyswarm.identity.stack_names import stack_of
+from pyswarm.next_steps import with_steps
 from pyswarm.objects import Node, NodeState, Preview
 from pyswarm.plumbing.concurrency import both, run_concurrently
 from pyswarm.remote.changes import changes
 from pyswarm.rules.tasks.states import ended_at
 from pyswarm.rules.tasks.stopping import describe_kill, kill_warning
 lazy from pyswarm.api import RemoveStackRequest
+lazy from pyswarm.api.risks import Effect
 lazy from pyswarm.client import Client
 
 _POLL, _DATA_WAIT = 0.2, 60.0
@@ -44,16 +46,17 @@ async def reporting_kills(client: Client, stacks: Collection[str]) -> AsyncGener
         yield
 
 
-async def fetch_kept(client: Client, request: RemoveStackRequest) -> list[str]:
+async def fetch_kept(client: Client, request: RemoveStackRequest) -> list[Effect]:
     """Return what the leader's plan says will outlast a stack."""
     with suppress(PyswarmError):  # the removal reports its own errors
-        return [effect.text for effect in (await client.plan([request])).effects if effect.kind == "stays"]
+        return [effect for effect in (await client.plan([request])).effects if effect.kind == "stays"]
     return []
 
 
-def show_kept(kept: Sequence[str]) -> None:
-    for text in kept:
-        warn(f"Kept {text[0].lower()}{text[1:]}".replace("`", ""))
+def show_kept(kept: Sequence[Effect]) -> None:
+    for effect in kept:
+        text = f"Kept {effect.text[0].lower()}{effect.text[1:]}".replace("`", "")
+        warn(with_steps(text, effect.next_steps))
 
 
 async def wait_for_data(client: Client, removed: Preview) -> None:

@@ -35,3 +35,9 @@ def can_ask() -> bool:
 def child_output() -> int | None:
     """Return the `stdout` for a subprocess whose output the user sees. With JSON, that is standard error."""
     return 2 if wants_json() else None
+
+
+def check_not_stdout(output: str, option: str) -> None:
+    """Raise UsageError if a command would write its data, such as a dump, where its JSON goes."""
+    if wants_json() and output in ("-", "/dev/stdout"):
+        raise click.UsageError(f"--format json takes standard output: name a file with {option}")

@@ -18,6 +18,7 @@ from manager.releases import effects as releases
 from manager.services import effects as services
 from manager.stacks import effects as stacks
 from manager.users import effects as users
+from pyswarm.next_steps import steps_of, with_steps
 
 ROWS: Sequence[Callable[[Staged], Iterable[Draft]]] = (
     releases.describe_cancellations,
@@ -53,7 +54,7 @@ def find(staged: Staged) -> list[Draft]:
     sees = staged.tx.sees
     reader = Reader(staged.view, sees)
     return [
-        replace(draft, text=reader.render(draft.text))
+        replace(draft, text=with_steps(reader.render(draft.text), steps_of(draft.text)))
         for row in ROWS
         for draft in row(staged)
         if draft.sized is None or sees(draft.sized)

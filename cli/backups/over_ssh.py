@@ -1,12 +1,12 @@
 """Runs `pyswarm backup` on a manager, and downloads the file over SSH."""
 
 import base64
+import json
 from collections.abc import Sequence
 from pathlib import Path
 
-import click
-
 from cli.app import App
+from cli.output.results import Listing, Result
 from cli.ssh import options, server
 from pyswarm.errors import Conflict
 from pyswarm.host import durable
@@ -14,9 +14,9 @@ from pyswarm.host import durable
 _DATA, _ERROR = "pyswarm-data ", "pyswarm-error "
 
 
-def fetch(app: App, file: Path, passphrase: str, flags: Sequence[str]) -> None:
+def fetch(app: App, file: Path, passphrase: str, flags: Sequence[str]) -> Conflict | None:
     """Write a backup to `file`, but only once the download is complete. This needs root on the manager.
-    Raises Conflict afterwards if the backup lacks anything."""
+    Returns an error if the backup lacks anything."""
     manager, errors = _log_in(app), list[str]()
     with durable.replacing(file) as temporary, temporary.open("wb") as output:
 
@@ -27,13 +27,16 @@ def fetch(app: App, file: Path, passphrase: str, flags: Sequence[str]) -> None:
             output.write(base64.b64decode(line.partition(_DATA)[2]))
 
         manager.call("backup", *flags, stdin=f"{passphrase}\n".encode(), show=write)
-    if errors:
-        raise Conflict("\n".join([f"{file} was saved, but {errors[0]}", *errors[1:]]))
+    return Conflict("\n".join([f"{file} was saved, but {errors[0]}", *errors[1:]])) if errors else None
 
 
-def show_list(app: App) -> None:
-    """Print a manager's automatic backups."""
-    _log_in(app).call("list_backups", show=click.echo)
+def list_backups(app: App, *, as_json: bool) -> Result[Listing]:
+    """Return a manager's automatic backups."""
+    lines: list[str] = []
+    _log_in(app).call("list_backups", *(["--format=json"] if as_json else []), show=lines.append)
+    if as_json:
+        return Result(data=Listing(items=json.loads(lines[-1])["items"]))
+    return Result(text="\n".join(lines))
 
 
 def _log_in(app: App) -> server.Server:

@@ -1,13 +1,16 @@
-"""Prints the events and the report of a restore on a new machine."""
+"""Prints the events and words the report of a restore on a new machine."""
 
 import sys
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from datetime import UTC
+from typing import TypedDict
 
 import click
 
-from cli.app import show_warning, warn
+from cli.app import warn
+from cli.output.results import Result
 from cli.output.status_line import StatusLine
+from cli.reply import current_reply
 from node_admin.backups import services
 from node_admin.backups.new_machine import Report
 from node_admin.backups.recovery import VolumeRecovery
@@ -17,15 +20,17 @@ from pyswarm.diagnosis import explanations
 from pyswarm.docker import human
 from pyswarm.errors import PyswarmError
 from pyswarm.identity.stack_names import stack_of
+from pyswarm.next_steps import advised, join_advice
 from pyswarm.objects import Node, NodeState, Volume
 from pyswarm.operations.backups.events import Notice
 from pyswarm.operations.backups.restore_wording import describe_deletions, describe_gap
-from pyswarm.plumbing.clock import Clock
+from pyswarm.plumbing.clock import Clock, rfc3339
 from pyswarm.rules.backups import rehearsal
 from pyswarm.rules.data.contents import holds_cache, holds_database
 from pyswarm.rules.domains.descriptions import utc
 from pyswarm.rules.volumes.held_volumes import services_needing
 from pyswarm.rules.volumes.volume_owners import display_name
+from pyswarm.status.wording import ACCEPT_LOST_HOME
 
 _STEPS = {
     Step.READING_STATE: "Reading the cluster's state",
@@ -35,6 +40,18 @@ _STEPS = {
     Step.REPLAYING_LOGS: "Replaying PostgreSQL's log",
     Step.STARTING_SERVICES: "Waiting for the services",
 }
+
+
+class RestoredCluster(TypedDict):
+    node_id: str
+    took_over: bool
+    images: Sequence[str]
+    volumes: Mapping[str, str | None]
+    """The time of each restored volume's data."""
+    lost_volumes: Mapping[str, str]
+    """Why each was not restored."""
+    waiting_volumes: Mapping[str, str]
+    """The id of the surviving node for which each waits."""
 
 
 class EventPrinter:
@@ -87,27 +104,37 @@ def _progress(loading: Loading) -> str:
     return f"{name} ({human.decimal_size(loading.done)}{total})" if loading.done else name
 
 
-def print_report(report: Report) -> None:
+def conclude(report: Report) -> Result[RestoredCluster]:
     status, local, plan = report.status, report.local, report.volumes
-    if report.images.loaded:
-        click.echo(f"Loaded images: {', '.join(image.partition('@')[0] for image in report.images.loaded)}")
-    for line in restored_lines(plan, status.volumes, status.now):
-        click.echo(line)
+    images = [image.partition("@")[0] for image in report.images.loaded]
+    lines = [f"Loaded images: {', '.join(images)}"] if images else []
+    lines += restored_lines(plan, status.volumes, status.now)
     if report.took_over:
-        click.echo(
+        lines.append(
             "Took over the backups: a further recovery uses those that this cluster makes from now on."
         )
-    ready = _ready_nodes(report)
-    for line in (*services.status_lines(status), *survivor_lines(plan, report.survey, local, ready)):
-        click.echo(line)
+    lines += (
+        *services.status_lines(status),
+        *survivor_lines(plan, report.survey, local, _ready_nodes(report)),
+    )
     if skipped := sorted({stack_of(s) or s.spec.name for s in report.skipped}):
-        click.echo(
+        lines.append(
             f"Left out: {', '.join(skipped)}. To restore them too, repeat this command without --stack."
         )
-    if problems := list_missing(report):
-        warn("\n  - ".join(["Not restored:", *problems]))
+    problems = list_missing(report)
+    notes = [join_advice("\n  - ", ["Not restored:", *problems])] if problems else []
     if rehearsal.is_rehearsal(report.cluster):
-        show_warning(f"{rehearsal.WARNING}")
+        current_reply().warnings.append(f"{rehearsal.WARNING}")
+        notes.append(f"warning: {rehearsal.WARNING}")
+    restored = RestoredCluster(
+        node_id=local.id,
+        took_over=report.took_over,
+        images=images,
+        volumes={name: rfc3339(at) if at else None for name, at in plan.restored.items()},
+        lost_volumes=plan.lost,
+        waiting_volumes={volume.spec.name: id for id, held in plan.held.items() for volume in held},
+    )
+    return Result("\n".join(lines), restored, notes=notes, error=find_error(report))
 
 
 def list_missing(report: Report) -> list[str]:
@@ -122,16 +149,19 @@ def list_missing(report: Report) -> list[str]:
     return problems
 
 
-def check_complete(report: Report) -> None:
-    """Raise an error unless the selected stacks have all their data, and run."""
+def find_error(report: Report) -> PyswarmError | None:
+    """Return an error unless the selected stacks have all their data, and run."""
     if report.file_error is not None:
-        raise report.file_error
+        return report.file_error
     if list_missing(report):
-        raise PyswarmError("the cluster runs, but the restore is incomplete: see what was not restored above")
+        return PyswarmError(
+            "the cluster runs, but the restore is incomplete: see what was not restored above"
+        )
     if stopped := [service.spec.name for service, _ in services.unconverged(report.status)]:
-        raise PyswarmError(f"the cluster runs, but these services do not: {human.list_first(stopped, 5)}")
+        return PyswarmError(f"the cluster runs, but these services do not: {human.list_first(stopped, 5)}")
     if report.volumes.held.keys() - _ready_nodes(report):
-        raise PyswarmError("the cluster runs, but some volumes are on nodes that have yet to reconnect")
+        return PyswarmError("the cluster runs, but some volumes are on nodes that have yet to reconnect")
+    return None
 
 
 def _ready_nodes(report: Report) -> set[str]:
@@ -176,9 +206,10 @@ def lost_lines(recovery: VolumeRecovery, local: Node, cluster: explanations.Snap
     return [
         f"volume {recovery.shown(name)}: {why}. No service uses it"
         if name in unused
-        else f"volume {recovery.shown(name)}: {why}. Its services wait; "
-        f"`pyswarm volume update --node {local.id} --accept volume-starts-empty {name}` starts them "
-        "with an empty volume"
+        else advised(
+            t"volume {recovery.shown(name)}: {why}. Its services wait; `pyswarm volume update --node {local.id} "
+            t"--accept volume-starts-empty {ACCEPT_LOST_HOME} {name}` starts them with an empty volume"
+        )
         for name, why in recovery.lost.items()
     ]
 
@@ -209,7 +240,7 @@ def survivor_lines(
             if labels := " ".join(f"--label-add {key}={value}" for key, value in node.spec.labels.items()):
                 lines.append(f"  Then restore its labels: pyswarm node update {labels} NEW_ID")
         lines += [
-            f"  Then start from its replica: pyswarm volume update --node {name} {volume.spec.name}"
+            f"  Then start from its replica: pyswarm volume update --node {name} {ACCEPT_LOST_HOME} {volume.spec.name}"
             for volume in held
             if volume.node_id != node.id
         ]

@@ -1,14 +1,15 @@
 """Formats the protection of the state, volumes and images for `backup --status` and `doctor`."""
 
 from collections.abc import Iterator, Sequence
-
-import click
+from dataclasses import replace
 
 from cli.app import current_app
+from cli.output.results import Listing, Result, Unhealthy, listing
 from cli.output.table import Layout, formatted, row
 from cli.output.wrap import paragraph
 from pyswarm.diagnosis.backup_protection import Protection, Status
 from pyswarm.docker import human
+from pyswarm.docker.gotemplate import Row
 from pyswarm.objects import Finding
 from pyswarm.operations.backups.fetch_protection import fetch_protection
 from pyswarm.plumbing.clock import rfc3339
@@ -20,14 +21,18 @@ LAYOUT = Layout(
 MAX_NAMED = 10
 
 
-def table(entries: Sequence[Protection], now: float, format: str = "") -> str:
+def table(entries: Sequence[Protection], now: float) -> str:
+    return formatted(_list_rows(entries, now), LAYOUT)
+
+
+def _list_rows(entries: Sequence[Protection], now: float, format: str = "") -> list[Row]:
     def age(time: float) -> str:
         return human.ago(time, now) if time else "-"
 
     def timestamp(time: float) -> str:
         return f"{rfc3339(time)[:19]}Z" if time else ""
 
-    rows = [
+    return [
         row(
             Kind=entry.kind,
             Name=entry.name if format else _short_name(entry),
@@ -42,18 +47,19 @@ def table(entries: Sequence[Protection], now: float, format: str = "") -> str:
         )
         for entry in entries
     ]
-    return formatted(rows, LAYOUT, format)
 
 
-def show(format: str) -> int:
-    """Run `backup --status`. Returns the exit code, which is 1 if the backups lack anything that was not opted out."""
+def show(format: str) -> Result[Listing]:
+    """Run `backup --status`, which fails if the backups lack anything that was not opted out."""
     app = current_app()
     entries = app.run(lambda client: fetch_protection(client, app.now()))
-    if format in ("", "table"):
-        click.echo("\n".join(_report(entries, app.now())))
-    else:
-        click.echo(table(entries, app.now(), format), nl=False)
-    return int(any(entry.is_lacking for entry in entries))
+    result = listing(_list_rows(entries, app.now(), format), LAYOUT, format)
+    return replace(
+        result,
+        text="\n".join(_report(entries, app.now())) + "\n" if format in ("", "table") else result.text,
+        advice=[entry.remedy for entry in entries],
+        error=Unhealthy() if any(entry.is_lacking for entry in entries) else None,
+    )
 
 
 def _report(entries: Sequence[Protection], now: float) -> Iterator[str]:

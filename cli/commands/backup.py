@@ -3,19 +3,20 @@
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import Annotated, Any, TypedDict
 
 import click
 
 from cli.app import App, current_app, format_option
 from cli.backups import setting, status
-from cli.backups.rehearsal import warn_if_rehearsal
 from cli.backups.rendering import rendering, show_notice
 from cli.consent import risk_options
-from cli.lazy import GoCommand
 from cli.machine.unlock_key import read_unlock_key
+from cli.output.answers import OwnCommand
+from cli.output.results import Listing, Result
 from cli.parsing import text_input
 from cli.parsing.parameters import DURATION, Parsed
+from cli.reply import wants_json
 from pyswarm.docker.time_parsing import duration
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.operations.backups.on_request import describe_incomplete
@@ -32,6 +33,10 @@ PASSPHRASE = click.option(
     type=click.Path(exists=True, dir_okay=False, path_type=Path),
     help="File whose first line is the passphrase.",
 )
+
+
+class SavedFile(TypedDict):
+    file: str
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -56,7 +61,7 @@ class Options:
     volumes: bool
 
 
-@click.command(cls=GoCommand)
+@click.command(cls=OwnCommand, takes_values=("to",))
 @click.argument("file", required=False, type=click.Path(dir_okay=False, path_type=Path))
 @click.option(
     "--to", metavar="DESTINATION", help="Back everything up to this restic destination from now on."
@@ -101,7 +106,17 @@ class Options:
     help="Create the destination's repositories again if they have vanished.",
 )
 @risk_options
-def backup(**given: Any) -> None:
+def backup(
+    **given: Any,
+) -> (
+    Result[SavedFile]
+    | Result[setting.BackupsOn]
+    | Result[setting.BackupsOff]
+    | Result[setting.ClusterBackup]
+    | Annotated[Result[Listing], status.LAYOUT]
+    | Annotated[Result[Listing], state_table.LAYOUT]
+    | Result
+):
     """Back up the cluster. --to names a destination for its state, volumes and built images, which are then backed up
     on a schedule: a directory that all nodes share, sftp:user@host:/path or s3:https://host/bucket.
 
@@ -113,10 +128,10 @@ def backup(**given: Any) -> None:
     point-in-time copy of each volume; a volume with its own destination is backed up there instead. If FILE then lacks
     anything that was not opted out, it is kept, and the command fails."""
     options = Options(**given)
-    _mode(options)(options)
+    return _mode(options)(options)
 
 
-def _mode(options: Options) -> Callable[[Options], None]:
+def _mode(options: Options) -> Callable[[Options], Result[Any]]:
     """Return the function that the options select. Raises UsageError if they do not fit together."""
     modes = {
         _save_file: options.file is not None,
@@ -141,16 +156,18 @@ def _mode(options: Options) -> Callable[[Options], None]:
     for_file = options.encrypt or options.passphrase_file or options.images or options.volumes
     if for_file and mode is not _save_file:
         raise click.UsageError("--encrypt, --passphrase-file, --images and --volumes need FILE")
-    if options.format and mode is not _show_status:
-        raise click.UsageError("--format needs --status")
+    if options.format not in ("", "text", "json") and mode is not _show_status:
+        raise click.UsageError("a --format other than json needs --status")
+    if options.encrypt and options.passphrase_file is None and wants_json():
+        raise click.UsageError("--format json asks for no passphrase: use --passphrase-file")
     return mode
 
 
-def _show_status(options: Options) -> None:
-    click.get_current_context().exit(status.show(options.format))
+def _show_status(options: Options) -> Result[Listing]:
+    return status.show("" if options.format == "text" else options.format)
 
 
-def _turn_on(options: Options) -> None:
+def _turn_on(options: Options) -> Result[setting.BackupsOn]:
     request = setting.request_of(
         options.to or "",
         options.secret,
@@ -160,35 +177,35 @@ def _turn_on(options: Options) -> None:
         point_in_time=options.point_in_time,
         new_repository=options.new_repository,
     )
-    current_app().run(lambda client: setting.turn_on(client, request))
+    return current_app().run(lambda client: setting.turn_on(client, request))
 
 
-def _back_up_now(options: Options) -> None:
-    current_app().run(setting.back_up_now)
+def _back_up_now(options: Options) -> Result[setting.ClusterBackup]:
+    return current_app().run(setting.back_up_now)
 
 
-def _turn_off(options: Options) -> None:
-    current_app().run(setting.turn_off)
+def _turn_off(options: Options) -> Result[setting.BackupsOff]:
+    return current_app().run(setting.turn_off)
 
 
-def _repair(options: Options) -> None:
-    current_app().run(lambda client: request_state_backup(client, options.take_over, options.new_repository))
+def _repair(options: Options) -> Result:
+    return current_app().run(lambda client: setting.repair(client, options.take_over, options.new_repository))
 
 
-def _save_file(options: Options) -> None:
+def _save_file(options: Options) -> Result[SavedFile]:
     file = options.file
     assert file is not None, "it selects this mode"
     passphrase = read_passphrase(options.passphrase_file) if options.passphrase_file is not None else ""
     if options.encrypt and not passphrase:
         passphrase = click.prompt("Passphrase", hide_input=True, confirmation_prompt=True, err=True)
     if current_app().uses_ssh:
-        over_ssh.fetch(current_app(), file, passphrase, given_flags(without=("encrypt", "passphrase_file")))
-        click.echo(f"Saved the backup in {file}.")
-    else:
-        _save_local_file(file, passphrase, images=options.images, volumes=options.volumes)
+        flags = given_flags(without=("encrypt", "passphrase_file"))
+        error = over_ssh.fetch(current_app(), file, passphrase, flags)
+        return Result("" if error else f"Saved the backup in {file}.", SavedFile(file=str(file)), error=error)
+    return _save_local_file(file, passphrase, images=options.images, volumes=options.volumes)
 
 
-def _save_local_file(file: Path, passphrase: str, *, images: bool, volumes: bool) -> None:
+def _save_local_file(file: Path, passphrase: str, *, images: bool, volumes: bool) -> Result[SavedFile]:
     def append(unfinished: Path, services: Sequence[Service]) -> to_file.SavedData:
         async def run(client: Client) -> to_file.SavedData:
             async with rendering() as render:
@@ -208,22 +225,8 @@ def _save_local_file(file: Path, passphrase: str, *, images: bool, volumes: bool
     )
     kinds = {"images": data.images, "volumes": data.volumes}
     more = "".join(f" and {len(names)} {kind}" for kind, names in kinds.items() if names is not None)
-    click.echo(f"Saved {objects} objects{more} in {file}.")
-    if data.failures:
-        raise Conflict(describe_incomplete(data.failures))
-
-
-async def request_state_backup(client: Client, take_over: bool, new_repository: bool) -> None:
-    cluster = await client.cluster()
-    await client.back_up_state(cluster.id, take_over=take_over, new_repository=new_repository)
-    if take_over:
-        click.echo(
-            "Took over the backups: a further recovery uses those that this cluster makes from now on."
-        )
-        await warn_if_rehearsal(client)  # the cluster that it succeeds may have been a copy too
-    if new_repository:
-        click.echo("The state's next backup creates its repository if it is missing.")
-        await setting.recreate_data_repository(client)
+    error = Conflict(describe_incomplete(data.failures)) if data.failures else None
+    return Result(f"Saved {objects} objects{more} in {file}.", SavedFile(file=str(file)), error=error)
 
 
 def _manager_config() -> NodeConfig:
@@ -248,11 +251,10 @@ def _is_node_of_selected_cluster(app: App) -> bool:
     return cluster is not None and cluster.id == nodeconfig.load(app.state_dir).cluster_id
 
 
-def _show_list(options: Options) -> None:
+def _show_list(options: Options) -> Result[Listing]:
     if current_app().uses_ssh:
-        over_ssh.show_list(current_app())
-    else:
-        click.echo(state_table.table(_manager_config().state))
+        return over_ssh.list_backups(current_app(), as_json=wants_json())
+    return state_table.list_backups(_manager_config().state, "json" if wants_json() else "")
 
 
 def read_passphrase(file: Path) -> str:

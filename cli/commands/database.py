@@ -4,7 +4,7 @@ import sys
 from collections.abc import Callable, Generator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import IO
+from typing import IO, TypedDict
 
 import click
 
@@ -12,8 +12,11 @@ from cli.app import connected, warn
 from cli.backups.selection import at_option, selected_backup
 from cli.completers import complete
 from cli.lazy import Entry, LazyGroup
+from cli.output.answers import OwnCommand
+from cli.output.results import Result
 from cli.output.status_line import show_transfer
 from cli.project import SERVICE, name_argument
+from cli.reply import check_not_stdout
 from pyswarm.docker import human
 from pyswarm.errors import Invalid
 from pyswarm.host import durable
@@ -42,7 +45,22 @@ def database() -> None:
     """Dump, load and upgrade databases."""
 
 
-@database.command()
+class Dump(TypedDict):
+    service: str
+    file: str
+
+
+class NewDump(Dump):
+    size: int
+    has_roles: bool
+
+
+class SavedDump(Dump):
+    restore_point: str
+    time: str
+
+
+@database.command(cls=OwnCommand)
 @name_argument("name", SERVICE, metavar="SERVICE", shell_complete=complete("service"))
 @click.option("-o", "--output", default="-", metavar="FILE", help="Write to a file, instead of STDOUT.")
 @click.option("--snapshot", metavar="ID", help="Get the dump from this backup, or from the `latest`.")
@@ -55,13 +73,14 @@ def database() -> None:
 @connected
 async def dump(
     client: Client, name: str, output: str, snapshot: str | None, at: str | None, app_only: bool
-) -> None:
+) -> Result[NewDump] | Result[SavedDump]:
     """Dump all databases and roles of a PostgreSQL, MySQL, MariaDB or MongoDB service, or its SQLite file.
 
     The service keeps running. The tools in its own image make the dump, with the credentials in its variables.
     SQLite needs no tools: its dump is a consistent copy of the file.
 
     With --snapshot or --at, the dump comes from a backup of a service that has `x-pyswarm: {dump: true}`."""
+    check_not_stdout(output, "--output")
     if output == "-" and sys.stdout.isatty():
         raise Invalid("refusing to write a dump to a terminal: use -o FILE, or redirect the output")
     if snapshot is not None or at is not None:
@@ -72,16 +91,20 @@ async def dump(
         reference = selected_backup(LATEST if snapshot is None else snapshot, at)
         with _writing(output, f"reading the dump of {name}") as write:
             backup = await extract_dump(client, name, reference, write)
-        warn(f"the dump is from backup {backup['id'][:8]} of {rfc3339(backup['time'])[:19]}Z")
-        return
+        time = f"{rfc3339(backup['time'])[:19]}Z"
+        saved = SavedDump(service=name, file=output, restore_point=backup["id"], time=time)
+        return Result(data=saved, notes=[f"the dump is from backup {backup['id'][:8]} of {time}"])
     source = await find_database(client, name, with_sqlite=True)
     with _writing(output, f"dumping {source.name}") as write:
         dumped = await dump_database(client, source, write, app_only=app_only)
     if not dumped["has_roles"]:
         warn("the dump has no accounts, and only the databases of the app's user")
-    if output != "-":  # in a pipe, this line would interrupt the question of `load`
-        size = human.decimal_size(dumped["size"])
-        click.echo(f"Dumped {source.name} ({engines.describe(source.files)}) to {output}: {size}")
+    size = human.decimal_size(dumped["size"])
+    return Result(
+        f"Dumped {source.name} ({engines.describe(source.files)}) to {output}: {size}",
+        NewDump(service=source.name, file=output, size=dumped["size"], has_roles=dumped["has_roles"]),
+        text="" if output == "-" else None,  # the message would become part of the dump
+    )
 
 
 @contextmanager

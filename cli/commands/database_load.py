@@ -11,23 +11,27 @@ from typing import IO
 import click
 
 from cli.app import connected, current_app, show_warning, warn
+from cli.backups.results import ChangedDatabase, list_previous
 from cli.completers import complete
 from cli.consent import accepts_all_risks, risk_options
-from cli.lazy import GoCommand
-from cli.output.replacing import show_way_back, showing_steps
+from cli.output.answers import OwnCommand
+from cli.output.replacing import describe_way_back, showing_steps
+from cli.output.results import Result
 from cli.output.status_line import StatusLine
 from cli.project import SERVICE, VOLUME, NameArgument, NameOption
+from cli.reply import wants_json
 from pyswarm.errors import Invalid
 from pyswarm.operations.databases.load.planning import Target, find_target, plan_load
 from pyswarm.operations.databases.load.reading import CHUNK, DumpReader, check_dump, open_dump
 from pyswarm.operations.databases.load.running import check_kept, load_database, load_files
+from pyswarm.operations.volumes.replacing import Replaced
 from pyswarm.plumbing.concurrency import readable
 from pyswarm.rules.databases.dumps.loading import describe
 from pyswarm.transport.meter import TransferMeter
 lazy from pyswarm.client import Client
 
 
-@click.command(cls=GoCommand)
+@click.command(cls=OwnCommand)
 @click.argument(
     "name",
     cls=NameArgument,
@@ -47,7 +51,9 @@ lazy from pyswarm.client import Client
 )
 @risk_options
 @connected
-async def load(client: Client, name: str, source: str | None, from_volume: str | None) -> None:
+async def load(
+    client: Client, name: str, source: str | None, from_volume: str | None
+) -> Result[ChangedDatabase]:
     """Replace all databases of a PostgreSQL, MySQL, MariaDB or MongoDB service with a dump.
 
     The dump is from `database dump` or the engine's own tool, and may be compressed with gzip. The service keeps its
@@ -55,17 +61,16 @@ async def load(client: Client, name: str, source: str | None, from_volume: str |
     if "" in (source, from_volume) or (source and from_volume):
         raise click.UsageError("specify either --input or --from-volume, with a value")
     if from_volume:
-        await _return(client, name, from_volume)
-    elif source and source != "-":
+        return await _return(client, name, from_volume)
+    if source and source != "-":
         with Path(source).open("rb") as file:  # noqa: ASYNC230 - nothing else runs yet
-            await _load(client, name, file)
-    elif sys.stdin.isatty():
+            return await _load(client, name, file)
+    if sys.stdin.isatty():
         raise Invalid("there is no dump to load: use -i FILE, or pipe one in")
-    else:
-        await _load(client, name, sys.stdin.buffer)
+    return await _load(client, name, sys.stdin.buffer)
 
 
-async def _load(client: Client, name: str, file: IO[bytes]) -> None:
+async def _load(client: Client, name: str, file: IO[bytes]) -> Result[ChangedDatabase]:
     status = StatusLine(sys.stderr, current_app().clock)
     status.show("reading the dump")
     try:
@@ -78,8 +83,7 @@ async def _load(client: Client, name: str, file: IO[bytes]) -> None:
     _confirm(plan.target, f"{data} with a dump of {describe(reader.dump.header)}", *plan.warnings)
     async with showing_steps(status) as show:
         kept = await load_database(client, plan, reader, show)
-    click.echo(f"Loaded the dump into {plan.target.database.name}")
-    show_way_back(kept)
+    return _conclude(f"Loaded the dump into {plan.target.database.name}", plan.target, kept)
 
 
 async def _open(file: IO[bytes], status: StatusLine) -> DumpReader:
@@ -91,14 +95,18 @@ async def _open(file: IO[bytes], status: StatusLine) -> DumpReader:
     return await open_dump(TransferMeter(status.show_amount).count(_read(descriptor)))
 
 
-async def _return(client: Client, name: str, volume_name: str) -> None:
+async def _return(client: Client, name: str, volume_name: str) -> Result[ChangedDatabase]:
     target = await find_target(client, name)
     volume = await check_kept(client, target, volume_name)
     _confirm(target, f"its files with those in {volume.spec.name}")
     async with showing_steps() as show:
         kept = await load_files(client, target, volume, show)
-    click.echo(f"{target.database.name} has the data of {volume.spec.name}")
-    show_way_back(kept)
+    return _conclude(f"{target.database.name} has the data of {volume.spec.name}", target, kept)
+
+
+def _conclude(message: str, target: Target, kept: Replaced) -> Result[ChangedDatabase]:
+    changed = ChangedDatabase(service=target.database.name, previous=list_previous(kept.places))
+    return Result(message, changed, notes=describe_way_back(kept))
 
 
 async def _read(descriptor: int) -> AsyncGenerator[bytes]:
@@ -123,7 +131,7 @@ def _confirm(target: Target, replacement: str, *warnings: str) -> None:
     warn(f"{name}: this replaces {replacement}. {pause}, and the present data is kept.")
     for text in warnings:
         show_warning(text)
-    if accepts_all_risks():
+    if accepts_all_risks() or wants_json():
         return
     try:
         terminal = Path("/dev/tty").open("r+b", buffering=0)  # noqa: SIM115 - closed below

@@ -1,14 +1,16 @@
 """`pyswarm domain`: the services' domains, and the certificates for them."""
 
 from dataclasses import replace
-from typing import Any
+from typing import Annotated, Any, TypedDict
 
 import click
 
 from cli.app import connected, current_app, format_option, quiet_option, read_only
 from cli.lazy import Entry, LazyGroup
-from cli.output.domains import explain, wait_until_settled
-from cli.output.table import Layout, formatted, row
+from cli.output.answers import OwnCommand
+from cli.output.domains import explain, record_problems, wait_until_settled
+from cli.output.results import Listing, Result, Unhealthy, listing
+from cli.output.table import Layout, row
 from cli.parsing import text_input
 from cli.parsing.parameters import DURATION
 from pyswarm.objects import Secret
@@ -55,11 +57,20 @@ def domain() -> None:
     """Manage domains and their certificates."""
 
 
-@domain.command("ls")
+class RootCertificate(TypedDict):
+    certificate: str
+
+
+class Renewed(TypedDict):
+    host: str
+    expires_at: str
+
+
+@domain.command("ls", cls=OwnCommand)
 @format_option
 @quiet_option("Only display URLs.")
 @read_only
-async def list_domains(client: Client, format: str, quiet: bool) -> None:
+async def list_domains(client: Client, format: str, quiet: bool) -> Annotated[Result[Listing], LAYOUT]:
     """List domains, with their certificates and any problems."""
     now, found = current_app().now(), await client.domains()
     shown = [
@@ -89,45 +100,48 @@ async def list_domains(client: Client, format: str, quiet: bool) -> None:
     layout = DNS_LAYOUT if any(each.dns_zone for each in found) else LAYOUT
     if any(each.sign_in for each in found):
         layout = layout.with_columns(*layout.columns, "SignIn")
-    click.echo(formatted(shown, layout, format, quiet), nl=False)
-    if not format and not quiet:
-        explain(*filter(descriptions.needs_attention, found))
+    problems = record_problems(*filter(descriptions.needs_attention, found))
+    return listing(shown, layout, format, quiet, () if format or quiet else problems)
 
 
-@domain.command()
+@domain.command(cls=OwnCommand)
 @connected
-async def ca(client: Client) -> None:
+async def ca(client: Client) -> Result[RootCertificate]:
     """Print the root certificate of the cluster CA.
 
     The cluster CA signs the certificates of domains that no public CA would, such as shop.localhost or db.internal. To
     trust them, pass its root certificate to `curl --cacert`, or add it to a browser's trusted roots."""
-    click.echo(await client.domain_ca(), nl=False)
+    certificate = await client.domain_ca()
+    return Result(data=RootCertificate(certificate=certificate), text=certificate)
 
 
-@domain.command()
+@domain.command(cls=OwnCommand)
 @click.argument("host")
 @click.option("-d", "--detach", is_flag=True, help="Do not wait for the certificate.")
 @connected
-async def renew(client: Client, host: str, detach: bool) -> None:
+async def renew(client: Client, host: str, detach: bool) -> Result[Renewed] | Result:
     """Get a new certificate for a domain now.
 
     Certificates are renewed automatically. After a failed attempt, fix the cause and use this to retry immediately.
     Let's Encrypt issues at most five certificates a week for one name."""
     host = canonical_host(host)
     await client.renew_certificate(host)
+    requested = Result(f"A new certificate for {host} is requested", text="")
     if detach:
-        return
+        return requested
     found = (await wait_until_settled(client, lambda each: each.host == host and each.tls != "off"))[:1]
     for renewed in found:
         if renewed.attempt_failed or renewed.state == "pending":
             explain(renewed)
-            click.get_current_context().exit(1)
-        click.echo(
-            f"{host} has a new certificate, which expires {descriptions.expiry(renewed, current_app().now())}"
+            return Result(f"{host} has no new certificate", text="", error=Unhealthy())
+        return Result(
+            f"{host} has a new certificate, which expires {descriptions.expiry(renewed, current_app().now())}",
+            Renewed(host=host, expires_at=rfc3339(renewed.not_after)),
         )
+    return requested
 
 
-@domain.command()
+@domain.command(cls=OwnCommand)
 @click.option("--directory", metavar="URL", help="URL of the CA's ACME directory; \"\" is Let's Encrypt.")
 @click.option(
     "--cacert",
@@ -150,7 +164,7 @@ async def renew(client: Client, host: str, detach: bool) -> None:
     "--dns-always/--no-dns-always", default=None, help="Use DNS-01 for all names, not only for wildcards."
 )
 @connected
-async def acme(client: Client, cacert: str | None, **given: Any) -> None:
+async def acme(client: Client, cacert: str | None, **given: Any) -> Result[AcmeSettings]:
     """Show or change the ACME CA that issues certificates.
 
     The default is Let's Encrypt, which needs no settings. Changing --directory reissues all ACME certificates."""
@@ -163,7 +177,8 @@ async def acme(client: Client, cacert: str | None, **given: Any) -> None:
     settings = replace(cluster.spec.acme, **changes)
     if changes:
         await client.update(cluster, replace(cluster.spec, acme=settings))
-    click.echo("\n".join(f"{name + ':':<13}{value}" for name, value in _settings(settings) if value))
+    text = "\n".join(f"{name + ':':<13}{value}" for name, value in _settings(settings) if value)
+    return Result(data=settings, text=text)
 
 
 def _settings(settings: AcmeSettings) -> list[tuple[str, str]]:

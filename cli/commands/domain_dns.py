@@ -1,18 +1,22 @@
 """`pyswarm domain dns`: connects a DNS provider, and shows the records that the cluster keeps there."""
 
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from typing import Any, BinaryIO
+from typing import Any, BinaryIO, TypedDict
 
 import click
 
 from cli.app import connected, warn
-from cli.lazy import GoCommand
+from cli.output.answers import OwnCommand
 from cli.output.domains import explain, wait_until_settled
+from cli.output.results import Result, Unhealthy
 from cli.output.table import Layout, formatted, row
 from cli.output.wrap import paragraph
 from cli.parsing.parameters import DURATION
+from cli.reply import current_reply
 from pyswarm.api import DnsResponse, SetUpDnsRequest
 from pyswarm.host import user_files
+from pyswarm.next_steps import advised, steps_of
 from pyswarm.rules.backups.rehearsal import is_rehearsal
 from pyswarm.rules.domains import dns_status
 from pyswarm.rules.domains.dns_providers import new_risk
@@ -33,7 +37,19 @@ WAIT = 20.0
 _POLL = 0.2
 
 
-@click.command("dns", cls=GoCommand)
+class DnsState(TypedDict):
+    settings: DnsSettings | None
+    addresses: Sequence[Mapping[str, str]]
+    names: Sequence[Mapping[str, str]]
+    """These two have the rows of the tables."""
+
+
+class TakenOver(TypedDict):
+    records: Mapping[str, Sequence[str]]
+    """The addresses that each name now points at."""
+
+
+@click.command("dns", cls=OwnCommand)
 @click.argument("provider", required=False)
 @click.option(
     "--zone", "zones", multiple=True, help="Zone that pyswarm may change. Replaces the earlier ones."
@@ -70,7 +86,7 @@ async def dns(
     allow_untested: bool,
     resume: bool,
     **given: Any,
-) -> None:
+) -> Result[DnsState] | Result[TakenOver]:
     """Connect a DNS provider, or show its records.
 
     pyswarm then points each domain in the zones at the nodes that serve it, removes nodes that fail, and gets wildcard
@@ -90,8 +106,8 @@ async def dns(
     state = await client.dns()
     if off:
         await client.set_up_dns(SetUpDnsRequest())
-        click.echo("No DNS provider is connected. Existing records stay, and no longer follow the nodes.")
-        return
+        message = "No DNS provider is connected. Existing records stay, and no longer follow the nodes."
+        return Result(message, DnsState(settings=None, addresses=(), names=()))
     paused = is_rehearsal((await client.info()).cluster)
     if sets_up:
         request = _request(state.settings, changes, secret_file)
@@ -101,6 +117,7 @@ async def dns(
             replace(request, settings=settings, allow_untested=allow_untested, resume=resume)
         )
         if risk:
+            current_reply().warnings.append(f"it is connected only for certificates, because {risk}")
             warn(
                 paragraph(
                     f"warning: it is connected only for certificates, because {risk}. {advice(risk)}",
@@ -108,10 +125,15 @@ async def dns(
                 )
             )
         state = state if paused else await _settled(client)
-    for host in map(canonical_host, take_over):
-        await _take_over(client, host)
     if not take_over:
-        await _show(client, state, paused=paused)
+        return await _describe(client, state, paused=paused)
+    records: dict[str, Sequence[str]] = {}
+    try:
+        for host in map(canonical_host, take_over):
+            records |= await _take_over(client, host)
+    except Unhealthy as error:
+        return Result(data=TakenOver(records=records), error=error)
+    return Result(data=TakenOver(records=records))
 
 
 def _request(
@@ -152,7 +174,8 @@ async def _settled(client: Client) -> DnsResponse:
     return await read_until(changes(client, client.dns, poll=_POLL, timeout=WAIT), is_settled)
 
 
-async def _take_over(client: Client, host: str) -> None:
+async def _take_over(client: Client, host: str) -> dict[str, Sequence[str]]:
+    """Return the name that has got records, with its addresses. Raises Unhealthy after it has explained a failure."""
     conflicts = {name.id: name.reason for name in (await client.dns()).names if not name.unused_since}
     name = host if host in conflicts else wildcard_for(host)
     conflict = conflicts.get(name)
@@ -163,30 +186,30 @@ async def _take_over(client: Client, host: str) -> None:
     for domain in found[:1]:
         if any(why.code in dns_status.NAME_PROBLEMS for why in domain.reasons):
             explain(domain)
-            click.get_current_context().exit(1)
+            raise Unhealthy
         click.echo(f"{name} points at {', '.join(domain.dns_addresses)}")
         if conflict is not None and conflict.code == Code.DNS_FOREIGN_RECORDS:
             warn(f"It had these records: {conflict.argument('records')}")
+    return {name: found[0].dns_addresses} if found else {}
 
 
-async def _show(client: Client, state: DnsResponse, *, paused: bool) -> None:
+async def _describe(client: Client, state: DnsResponse, *, paused: bool) -> Result[DnsState]:
+    data = DnsState(settings=state.settings, addresses=(), names=())
     if (settings := state.settings) is None:
-        click.echo("No DNS provider is connected: see `pyswarm domain dns --help`.")
-        return
+        return Result(advised(t"No DNS provider is connected: see `pyswarm domain dns --help`."), data)
     kind = "private" if settings.private_addresses else "public"
     ttl = dns_status.ttl_text(settings.ttl, state.names)
     records = "only for certificates" if settings.certificates_only else f"{kind} addresses, {ttl}"
-    click.echo(
+    text = (
         f"Provider: {settings.provider}, with the secret {settings.secret}\n"
         f"Zones:    {', '.join(settings.zones)}\n"
-        f"Records:  {records}"
+        f"Records:  {records}\n"
     )
-    if paused:  # the stored names and addresses are those of the original cluster
-        _warn_of(reason(Code.DNS_PAUSED))
-    elif state.stopped:
-        _warn_of(state.stopped)
+    stopped = reason(Code.DNS_PAUSED) if paused else state.stopped
+    notes = _record(stopped) if stopped else []
+    # While it is paused, the stored names and addresses are those of the original cluster.
     if paused or settings.certificates_only:
-        return
+        return Result(data=data, text=text, notes=notes)
     nodes = {node.id: node.hostname_or_id for node in await client.nodes()}
     addresses = [
         row(Node=nodes.get(each.node_id, ""), Address=each.id, State=dns_status.address_state(each, state))
@@ -198,22 +221,26 @@ async def _show(client: Client, state: DnsResponse, *, paused: bool) -> None:
     ]
     for rows, layout in ((addresses, ADDRESSES), (names, NAMES)):
         if rows:
-            click.echo(f"\n{formatted(rows, layout, '', False)}", nl=False)
+            text += f"\n{formatted(rows, layout)}"
     if not addresses:
-        _warn_of(reason(Code.DNS_NO_ADDRESS))
+        notes += _record(reason(Code.DNS_NO_ADDRESS))
     elif without := sorted(nodes[id] for id in nodes.keys() - {each.node_id for each in state.addresses}):
-        warn(
+        notes.append(
             paragraph(
                 f"These nodes have no {kind} address, run no proxy or are excluded: {', '.join(without)}"
             )
         )
     problems = ((dns_status.name_problem(name), name.id) for name in state.names if not state.stopped)
     for problem, host in {why.text: (why, host) for why, host in problems if why}.values():
-        _warn_of(problem, host)
+        notes += _record(problem, host)
     for address in dns_status.unreachable_addresses(state):
-        warn(paragraph(f"{address.id}: {advice(address.reason)}", rest="  "))
+        notes.append(paragraph(f"{address.id}: {advice(address.reason)}", rest="  "))
+    return Result(data=DnsState(settings=settings, addresses=addresses, names=names), text=text, notes=notes)
 
 
-def _warn_of(problem: Reason, host: str = "") -> None:
-    warn(paragraph(f"warning: {problem}", rest="  "))
-    warn(paragraph(advice(problem, name=host), "  > ", "    "))
+def _record(problem: Reason, host: str = "") -> list[str]:
+    """Add a problem and its remedy to the reply, and return their lines for a terminal."""
+    remedy = advice(problem, name=host)
+    current_reply().warnings.append(problem.text)
+    current_reply().next_steps.extend(steps_of(remedy))
+    return [paragraph(f"warning: {problem}", rest="  "), paragraph(remedy, "  > ", "    ")]

@@ -5,13 +5,13 @@ import json
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
-from typing import Any
+from typing import TypedDict
 
 import click
 
-from cli.app import connected, current_app, warn
+from cli.app import connected, current_app, show_warning
 from cli.commands.logs import parse_tail
-from cli.lazy import GoCommand
+from cli.output.answers import OwnCommand, emit
 from cli.parsing.domains import address
 from pyswarm.api.node_commands import ReadAccessLog
 from pyswarm.docker.time_parsing import moment
@@ -25,10 +25,24 @@ from pyswarm.rules.domains.syntax import UI_SERVICE_ID, route_id
 from pyswarm.specs import Route
 lazy from pyswarm.client import Client
 
-Entry = dict[str, Any]  # `Any`: a JSON object of the access log
+
+class Entry(TypedDict):
+    """A request in the access log."""
+
+    time: float
+    node: str
+    client: str
+    route: str
+    host: str
+    method: str
+    path: str
+    protocol: str
+    status: int
+    bytes: int
+    ms: int
 
 
-@click.command("logs", cls=GoCommand)
+@click.command("logs", cls=OwnCommand, events=lambda: Entry)
 @click.argument("names", nargs=-1, metavar="[DOMAIN[/PATH]...]")
 @click.option("-f", "--follow", is_flag=True, help="Follow log output.")
 @click.option("--format", type=click.Choice(("text", "json")), default="text", help="Output format.")
@@ -60,8 +74,12 @@ async def logs(
         return first <= entry["time"] <= (last or entry["time"])
 
     def show(entry: Entry) -> None:
-        if is_in_range(entry):
-            click.echo(json.dumps(entry) if format == "json" else _line(entry))
+        if not is_in_range(entry):
+            return
+        if format == "json":
+            emit([entry])
+        else:
+            click.echo(_line(entry))
 
     history: list[Entry] = []
     offsets = await asyncio.gather(*(_read(client, node, request, history.append) for node in nodes))
@@ -99,12 +117,13 @@ async def _read(
 
     def received(data: bytes) -> None:
         for entry in map(json.loads, data.splitlines()):
-            on_entry({**entry, "route": entry["route"].partition("@")[2], "node": name})
+            entry.update(route=entry["route"].partition("@")[2], node=name)
+            on_entry(entry)
 
     try:
         return await ask_streaming(client, request, received, node=node.id)
     except PyswarmError as error:
-        warn(f"cannot read the access log of node {name}: {error}")
+        show_warning(f"cannot read the access log of node {name}: {error}")
         return None
 
 

@@ -1,10 +1,9 @@
 """`pyswarm restore` and `rejoin`: restore a cluster from a backup, and connect its surviving workers."""
 
 import asyncio
-import sys
 from contextlib import closing
 from pathlib import Path
-from typing import Any
+from typing import Any, TypedDict
 
 import click
 
@@ -12,10 +11,12 @@ from cli.app import current_app
 from cli.backups.selection import at_option, parse_time
 from cli.commands.backup import PASSPHRASE, read_passphrase
 from cli.commands.cluster import cgroup_parent_option, insecure_registry_option
-from cli.lazy import GoCommand
 from cli.machine.unlock_key import read_unlock_key
+from cli.output.answers import OwnCommand
+from cli.output.results import Result
 from cli.parsing import text_input
 from cli.parsing.parameters import DURATION
+from cli.reply import can_ask
 from cli.ssh.remote_command import on_selected_machine
 from pyswarm.errors import Invalid
 lazy from cli.backups import rendering, restore_output
@@ -28,7 +29,11 @@ lazy from pyswarm.restic.repository import Repository
 lazy from pyswarm.rules.backups.secret_file import decode
 
 
-@click.command(cls=GoCommand)
+class ThisNode(TypedDict):
+    node_id: str
+
+
+@click.command(cls=OwnCommand, takes_values=("source",))
 @click.argument("file", required=False, type=click.Path(exists=True, dir_okay=False, path_type=Path))
 @PASSPHRASE
 @click.option(
@@ -89,7 +94,7 @@ def restore(
     etcd_client_port: int,
     etcd_peer_port: int,
     **flags: Any,  # passed on to InitOptions unchanged
-) -> None:
+) -> Result[restore_output.RestoredCluster] | Result[ThisNode]:
     """Restore a cluster from the backup in FILE, after all managers were lost. This machine becomes the only manager.
     The old managers stay listed as down until you remove them. Without --take-over, the restored cluster is a copy,
     whose backups stay apart from the original's.
@@ -141,31 +146,30 @@ def restore(
                 ask_unlock_key=read_unlock_key,
                 force=force,
             )
-        click.echo(f"Swarm restored: current node ({config.node_id}) is now its manager.")
-        return
+        message = f"Swarm restored: current node ({config.node_id}) is now its manager."
+        return Result(message, ThisNode(node_id=config.node_id))
     ports = Ports(api=api_port, etcd_client=etcd_client_port, etcd_peer=etcd_peer_port)
     options = initializing.InitOptions(state_dir=app.state_dir, run_dir=app.run_dir, ports=ports, **flags)
     with closing(restore_output.EventPrinter(SystemClock())) as printer:
         report = new_machine.restore_cluster(request, options, printer.show, app.started_work)
-    restore_output.print_report(report)
-    restore_output.check_complete(report)
+    return restore_output.conclude(report)
 
 
-@click.command(cls=GoCommand)
+@click.command(cls=OwnCommand)
 @click.argument("remote", metavar="HOST[:PORT]")
 @click.option("-f", "--force", is_flag=True, help="Do so even if this node is connected to another manager.")
 @on_selected_machine
-def rejoin(remote: str, force: bool) -> None:
+def rejoin(remote: str, force: bool) -> Result[ThisNode]:
     """Connect this worker to the manager that `pyswarm restore` has set up at HOST. PORT is that of its API (default
     2378). The node keeps its labels and volumes, and the containers that have not been replaced keep running."""
     config = rejoining.rejoin(current_app().state_dir, remote, force=force)
-    click.echo(f"This node ({config.node_id}) rejoined its swarm.")
+    return Result(f"This node ({config.node_id}) rejoined its swarm.", ThisNode(node_id=config.node_id))
 
 
 def _read_or_prompt_passphrase(file: Path, passphrase_file: Path | None) -> str:
     """Return the backup's passphrase from the passphrase file, or prompt for it if the backup is encrypted."""
     if passphrase_file is not None:
         return state_backups.passphrase_of(file, read_passphrase(passphrase_file))
-    if state_backups.needs_passphrase(file) and sys.stdin.isatty():
+    if state_backups.needs_passphrase(file) and can_ask():
         return state_backups.passphrase_of(file, click.prompt("Passphrase", hide_input=True, err=True))
     return ""

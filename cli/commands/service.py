@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from typing import Any
+from typing import Any, TypedDict
 
 import click
 
@@ -24,6 +24,8 @@ from cli.completers import complete
 from cli.consent import confirm_loss, risk_options, will_ask
 from cli.lazy import Entry, LazyGroup, option_set
 from cli.output import inspection, rows
+from cli.output.answers import OwnCommand
+from cli.output.results import Result
 from cli.output.table import formatted, is_fitted, with_more_columns
 from cli.parsing import values
 from cli.parsing.parameters import DURATION
@@ -33,8 +35,10 @@ from pyswarm.client import Client, update_request
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import Invalid
+from pyswarm.next_steps import advised
 from pyswarm.objects import Node, Service, TaskState, alive, kind_of
 from pyswarm.operations.volumes.warnings import reporting_service_change
+from pyswarm.plumbing.clock import rfc3339
 from pyswarm.rules.tasks.states import awaited_disk
 from pyswarm.specs import ServiceSpec
 from pyswarm.status.codes import Code
@@ -224,44 +228,51 @@ async def rollback(client: Client, name: str, **options: Any) -> None:
         await converge_edit(client, changed, stack_before, options, rolling_back=True)
 
 
-@service.command()
+@service.command(cls=OwnCommand)
 @name_argument("name", SERVICE, metavar="SERVICE", shell_complete=complete("service"))
 @_wait_options
 @connected
-async def promote(client: Client, name: str, **options: Any) -> None:
+async def promote(client: Client, name: str, **options: Any) -> Result:
     """Accept a service's canary version, and continue its update."""
     changed = await client.promote(await client.get(Service, name))
     click.echo(name)
     await converge(client, [changed.id], options)
+    return Result(f"{name} is promoted", text="")
 
 
-@service.command()
+@service.command(cls=OwnCommand)
 @name_argument("name", SERVICE, metavar="SERVICE", shell_complete=complete("service"))
 @connected
-async def pause(client: Client, name: str) -> None:
+async def pause(client: Client, name: str) -> Result:
     """Pause a scheduled job.
 
     An active run continues, and you can still start runs by hand. Deploys and rollbacks keep the pause."""
     job = await client.pause_schedule(await client.get(Service, name))
-    click.echo(f"{job.spec.name} is paused until `pyswarm service resume {job.spec.name}`")
+    return Result(advised(t"{job.spec.name} is paused until `pyswarm service resume {job.spec.name}`"))
 
 
-@service.command()
+class Resumed(TypedDict):
+    next_run: str | None
+
+
+@service.command(cls=OwnCommand)
 @name_argument("name", SERVICE, metavar="SERVICE", shell_complete=complete("service"))
 @connected
-async def resume(client: Client, name: str) -> None:
+async def resume(client: Client, name: str) -> Result[Resumed]:
     """Resume a paused job from its next scheduled time."""
     job, now = await client.resume_schedule(await client.get(Service, name)), current_app().now()
-    if schedule := summarize_schedule(job, now):
-        click.echo(f"{job.spec.name} is resumed. Next run: {schedule.facts(now)['Next run']}")
+    schedule = summarize_schedule(job, now)
+    assert schedule is not None, "the leader resumes only a scheduled job"
+    resumed = Resumed(next_run=rfc3339(schedule.next_run_at) if schedule.next_run_at else None)
+    return Result(f"{job.spec.name} is resumed. Next run: {schedule.facts(now)['Next run']}", resumed)
 
 
-@service.command("start-empty")
+@service.command("start-empty", cls=OwnCommand)
 @name_argument("name", SERVICE, metavar="SERVICE", shell_complete=complete("service"))
 @_wait_options
 @risk_options
 @connected
-async def start_empty(client: Client, name: str, **options: Any) -> None:
+async def start_empty(client: Client, name: str, **options: Any) -> Result:
     """Start a service without the disk that it waits for.
 
     Its tasks then use the directories as they are, usually empty, and so does any other service that mounts them.
@@ -275,9 +286,10 @@ async def start_empty(client: Client, name: str, **options: Any) -> None:
     ]
     confirm_loss(warnings, force=not will_ask())
     await empty_starts.start_empty(client, waiting, waits)
-    for ended in waits:
-        click.echo(f"{waiting.spec.name} no longer waits for {ended.disk} on {ended.hostname}")
+    ended = "\n".join(f"{waiting.spec.name} no longer waits for {w.disk} on {w.hostname}" for w in waits)
+    click.echo(ended)
     await converge(client, [waiting.id], options, rolling_back=True)  # an earlier rollback is no failure here
+    return Result(ended, text="")
 
 
 def _scale(text: str) -> tuple[str, int]:

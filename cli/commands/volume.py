@@ -3,7 +3,7 @@
 import sys
 from collections.abc import Iterator
 from dataclasses import replace
-from typing import Any
+from typing import Annotated, Any
 
 import click
 
@@ -29,6 +29,8 @@ from cli.completers import complete, complete_restorable
 from cli.consent import risk_options, skips_question
 from cli.lazy import Entry, LazyGroup, unsupported_option
 from cli.output import inspection
+from cli.output.answers import OwnCommand
+from cli.output.results import Listing, Result, listing
 from cli.output.status_line import StatusLine
 from cli.output.table import Layout, formatted, row
 from cli.parsing import values
@@ -56,6 +58,7 @@ from pyswarm.rules.volumes.volume_owners import answers_to, display_name
 from pyswarm.specs import Driver, VolumeSpec
 from pyswarm.status.wording import COPY_STEPS, MOVE_STEPS
 from pyswarm.transport.meter import TransferMeter
+lazy from cli.backups import results
 lazy from pyswarm.client import Client
 
 LAYOUT = Layout(
@@ -292,23 +295,23 @@ def _last_written(app: App, copy: Copy) -> str:
     return f", last written by {copy.writer} {human.ago(copy.written_at, app.now())}" if copy.writer else ""
 
 
-@volume.command()
+@volume.command(cls=OwnCommand)
 @name_argument("ref", VOLUME, metavar="VOLUME", shell_complete=complete("volume"))
 @click.argument("node", metavar="NODE", shell_complete=complete("node"))
 @click.option("-d", "--detach/--no-detach", default=False, help="Do not wait for the move to finish.")
 @risk_options
 @connected
-async def move(client: Client, ref: str, node: str, detach: bool) -> None:
+async def move(client: Client, ref: str, node: str, detach: bool) -> Result[results.ChangedVolume]:
     """Move a volume and its data to another node.
 
     The data is copied while the services that mount the volume keep running. They stop only for the final sync, then
     start on the new node. Other volumes of the same services are moved too. To cancel a move, name the node that
     the volume is leaving."""
     moved = await client.get(Volume, ref)
-    await _wait_for_arrival(client, await client.move(moved, node), detach=detach)
+    return await _wait_for_arrival(client, await client.move(moved, node), detach=detach)
 
 
-@volume.command("copy")
+@volume.command("copy", cls=OwnCommand)
 @name_argument("source", VOLUME, metavar="SOURCE", shell_complete=complete("volume"))
 @click.argument(
     "target",
@@ -321,18 +324,19 @@ async def move(client: Client, ref: str, node: str, detach: bool) -> None:
 @click.option("-d", "--detach/--no-detach", default=False, help="Do not wait for the copy to finish.")
 @risk_options
 @connected
-async def copy_data(client: Client, source: str, target: str, detach: bool) -> None:
+async def copy_data(client: Client, source: str, target: str, detach: bool) -> Result[results.ChangedVolume]:
     """Replace a volume's data with a copy of another volume.
 
     No service may write to SOURCE, which first moves to the node of TARGET. The services of TARGET stop during the
     copy, and its previous content becomes a restore point. An anonymous volume is named SERVICE:PATH."""
     original = await client.get(Volume, source)
     filled = await client.copy_volume(original, target)
-    await _wait_for_arrival(client, filled, detach=detach)
+    return await _wait_for_arrival(client, filled, detach=detach)
 
 
-async def _wait_for_arrival(client: Client, found: Volume, *, detach: bool) -> None:
+async def _wait_for_arrival(client: Client, found: Volume, *, detach: bool) -> Result[results.ChangedVolume]:
     """Wait for a volume move or copy to finish and for its services to serve, and say where replaced data is."""
+    replaced = []
     if not detach:
         before = await client.volumes()
         status = StatusLine(sys.stderr, current_app().clock)
@@ -348,10 +352,10 @@ async def _wait_for_arrival(client: Client, found: Volume, *, detach: bool) -> N
             await wait_until_serving(client, found, before, replaced, render, current_app().clock)
         for data in replaced:
             warn(data.with_undo())
-    click.echo(found.spec.name)
+    return Result(data=results.describe_volume(found, replaced), text=found.spec.name)
 
 
-@volume.command("backup")
+@volume.command("backup", cls=OwnCommand)
 @name_argument(
     "refs", VOLUME, metavar="VOLUME...", nargs=-1, required=True, shell_complete=complete("volume")
 )
@@ -360,13 +364,15 @@ async def _wait_for_arrival(client: Client, found: Volume, *, detach: bool) -> N
 )
 @click.option("--new-repository", is_flag=True, help="Create the repository again if it has vanished.")
 @connected
-async def back_up(client: Client, refs: tuple[str, ...], take_over: bool, new_repository: bool) -> None:
+async def back_up(
+    client: Client, refs: tuple[str, ...], take_over: bool, new_repository: bool
+) -> Result[results.BackedUp]:
     """Back up volumes now, to the destination in their `x-pyswarm: {backup: ...}`.
 
     The other volumes of the same services are backed up at the same moment. The services keep running, except for a
     short freeze.
     """
-    failures = inspection.Failures()
+    failures, saved = inspection.Failures(), list[Volume]()
     seen_backups: set[tuple[str, float]] = set()
     for ref in refs:
         with failures.collect():
@@ -378,8 +384,9 @@ async def back_up(client: Client, refs: tuple[str, ...], take_over: bool, new_re
                         client, found, render, take_over=take_over, new_repository=new_repository
                     )
                 seen_backups.add((found.node_id, found.backups.at))
-            click.echo(f"{found.spec.name} {found.backups.snapshot[:8]}")
-    failures.finish()
+            saved.append(found)
+    text = "\n".join(f"{found.spec.name} {found.backups.snapshot[:8]}" for found in saved)
+    return Result(data=results.describe_backups(saved), text=text, error=failures.error)
 
 
 BACKUPS_LAYOUT = Layout(
@@ -395,7 +402,7 @@ repository_node_option = click.option(
 )
 
 
-@volume.command()
+@volume.command(cls=OwnCommand)
 @name_argument("ref", VOLUME, metavar="[VOLUME]", required=False, shell_complete=complete_restorable())
 @format_option
 @repository_node_option
@@ -406,7 +413,7 @@ repository_node_option = click.option(
 @connected
 async def backups(
     client: Client, ref: str | None, format: str, node: str, quiet: bool, all_stacks: bool
-) -> None:
+) -> Annotated[Result[Listing], BACKUPS_LAYOUT]:
     """List a volume's restore points, newest first: backups, checkpoints, and replaced or removed data.
 
     Without VOLUME, list those that the nodes have of any volume, including removed and anonymous ones."""
@@ -440,15 +447,15 @@ async def backups(
         if ref
         else BACKUPS_LAYOUT.with_columns("ID", "Volume", "Time", "Cause", "Place", "Expires")
     )
-    click.echo(formatted(rows, layout, format, quiet), nl=False)
+    return listing(rows, layout, format, quiet)
 
 
-@volume.command()
+@volume.command(cls=OwnCommand)
 @name_argument("ref", VOLUME, metavar="VOLUME", shell_complete=complete("volume"))
 @click.option("--snapshot", default=LATEST, show_default=True, help="Backup to verify.")
 @repository_node_option
 @connected
-async def verify(client: Client, ref: str, snapshot: str, node: str) -> None:
+async def verify(client: Client, ref: str, snapshot: str, node: str) -> Result[results.VerifiedBackup]:
     """Check that a backup can be restored.
 
     The backup is restored to a temporary directory on the node, and its content is compared with a checksum taken from
@@ -462,10 +469,17 @@ async def verify(client: Client, ref: str, snapshot: str, node: str) -> None:
     result = (
         "the content matches" if backup["checksum"] else "restic found no damage (the backup has no checksum)"
     )
-    click.echo(f"{name} {backup['id'][:8]}: restored {size}, {result}")
+    verified = results.VerifiedBackup(
+        volume=name,
+        restore_point=backup["id"],
+        time=rfc3339(backup["time"]),
+        size=done["size"],
+        has_checksum=bool(backup["checksum"]),
+    )
+    return Result(f"{name} {backup['id'][:8]}: restored {size}, {result}", verified)
 
 
-@volume.command()
+@volume.command(cls=OwnCommand)
 @click.argument(
     "ref",
     cls=NameArgument,
@@ -510,7 +524,7 @@ async def restore(
     node: str,
     only: bool,
     detach: bool,
-) -> None:
+) -> Result[results.RestoredVolume] | Result[results.RestoredPath]:
     """Return a volume to a restore point, together with the other volumes that its services wrote to at that time.
 
     The default is the newest backup. A removed volume is created again, as it was. The services restart with the
@@ -526,14 +540,15 @@ async def restore(
     if path is not None:
         if from_volume or node or detach:
             raise click.UsageError("--path cannot be combined with --from-volume, --node or --detach")
-        await put_back(client, ref, selected_backup(snapshot, at), path)
-        return
+        return await put_back(client, ref, selected_backup(snapshot, at), path)
     wanted = replace(BackupReference.parse(selected_backup(snapshot, at)), volume=from_volume or "")
     async with rendering() as render:
-        restored = await return_to_point(
+        restored, point, replaced = await return_to_point(
             client, ref, wanted, render, current_app().clock, node=node, only=only, detach=detach
         )
-    click.echo(restored.spec.name)
+    changed = results.describe_volume(restored, replaced)
+    data = results.RestoredVolume(**changed, restore_point=point.id if point else None)
+    return Result(data=data, text=restored.spec.name)
 
 
 @volume.command("rm")

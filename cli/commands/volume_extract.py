@@ -5,7 +5,7 @@ import sys
 import tarfile
 import tempfile
 from pathlib import Path, PurePosixPath
-from typing import IO
+from typing import IO, TypedDict
 
 import click
 
@@ -15,15 +15,23 @@ from cli.backups.point_files import choose
 from cli.backups.selection import at_option, selected_backup, snapshot_option
 from cli.commands.volume import repository_node_option
 from cli.completers import complete_restorable
-from cli.lazy import GoCommand
+from cli.output.answers import OwnCommand
+from cli.output.results import Result
 from cli.project import VOLUME, name_argument
+from cli.reply import check_not_stdout
 from pyswarm.api.node_commands import ExtractedFile
 from pyswarm.errors import Conflict, Invalid, NoSuchObject
 from pyswarm.host import durable
 lazy from pyswarm.client import Client
 
 
-@click.command(cls=GoCommand)
+class Extracted(TypedDict):
+    path: str
+    restore_point: str
+    is_directory: bool
+
+
+@click.command(cls=OwnCommand)
 @name_argument("ref", VOLUME, metavar="VOLUME", shell_complete=complete_restorable())
 @click.argument("path")
 @click.argument("destination", default=".", metavar="[DEST_PATH|-]")
@@ -33,16 +41,17 @@ lazy from pyswarm.client import Client
 @connected
 async def extract(
     client: Client, ref: str, path: str, destination: str, snapshot: str, at: str | None, node: str
-) -> None:
+) -> Result[Extracted]:
     """Copy a file or directory from a volume's restore point to this machine. The volume is not changed.
 
     PATH is relative to the volume's root, or to the project directory that it holds, such as ./data. DEST_PATH is a new
     name, or a directory to copy into (default: the current one). Nothing is overwritten. With -, a file's content or a
     directory's tar archive goes to standard output."""
+    check_not_stdout(destination, "DEST_PATH")
     point = await choose(client, ref, selected_backup(snapshot, at), node)
     if destination == "-":
         await point.extract(path, sys.stdout.buffer.write)
-        return
+        return Result()
     inside = PurePosixPath("volume", point.stored(path).lstrip("/"))
     target = _new_path(destination, PurePosixPath(path).name or ref)
     # The result gets its name only when it is complete.
@@ -53,7 +62,8 @@ async def extract(
             if done["directory"]:
                 _unpack(content, inside, result := Path(scratch, "directory"))
         _publish(result, target, done)
-    click.echo(f"Extracted {target} from {point}")
+    extracted = Extracted(path=str(target), restore_point=point.id, is_directory=done["directory"])
+    return Result(f"Extracted {target} from {point}", extracted)
 
 
 def _new_path(destination: str, name: str) -> Path:

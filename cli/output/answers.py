@@ -131,7 +131,10 @@ def _describe(
     risk_texts = map(advised_text, reply.risks)
     lines = steps_of(*errors, result.message, *result.notes, *result.advice, reply, *risk_texts)
     is_refused = any(failure.outcome == Outcome.NEEDS_PERSON for failure in failures)
-    steps = [NextStep(command=words, needs_person=is_refused) for words in _split_steps(ctx, lines)]
+    steps = [
+        NextStep(command=words, needs_person=is_refused or "--accept" in words)
+        for words in _split_steps(ctx, lines)
+    ]
     risks = [
         Risk(name=risk_name(risk.code), message=risk.text, refuses=is_refusing(risk)) for risk in reply.risks
     ]

@@ -25,8 +25,15 @@ _ABOUT_HOST = (Code.DNS_FOREIGN_RECORDS, Code.DNS_UNKNOWN_SETTINGS, Code.DNS_BLO
 
 
 def explain(*domains: Domain) -> None:
-    """Print why the domains are not ready, and what to do. Those with the same DNS problem share one explanation."""
-    now = current_app().now()
+    """Print why the domains are not ready, and what to do."""
+    for line in record_problems(*domains):
+        warn(line)
+
+
+def record_problems(*domains: Domain) -> list[str]:
+    """Add the domains' problems and remedies to the reply, and return their lines for a terminal. Domains with the
+    same DNS problem share one explanation."""
+    now, lines = current_app().now(), list[str]()
     groups: dict[tuple[str, str, str], list[Domain]] = {}
     for domain in domains:
         scope = "" if dns_status.domain_problem(domain) else domain.url + domain.service
@@ -35,11 +42,12 @@ def explain(*domains: Domain) -> None:
     for (_, problem, remedy), affected in groups.items():
         subject = ", ".join(domain.address for domain in affected)
         names_itself = len(affected) == 1 and _is_named_by_problem(affected[0])
-        warn(paragraph(problem if names_itself else f"{subject}: {problem}", rest="  "))
+        lines.append(paragraph(problem if names_itself else f"{subject}: {problem}", rest="  "))
         if remedy:
-            warn(paragraph(remedy, "  > ", "    "))
+            lines.append(paragraph(remedy, "  > ", "    "))
         current_reply().warnings.append(f"{subject}: {problem}")
         current_reply().next_steps.extend(steps_of(remedy))
+    return lines
 
 
 def _is_named_by_problem(domain: Domain) -> bool:

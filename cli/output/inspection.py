@@ -36,6 +36,11 @@ class Failures:
             correct_hint(error)
             self.errors.append(reworded(error, f"{name}: {error}") if name else error)
 
+    @property
+    def error(self) -> Exception | None:
+        """Return the collected errors as one, for a `Result`."""
+        return ExceptionGroup("some objects have failed", self.errors) if self.errors else None
+
     def finish(self) -> None:
         """Raise the collected errors (see the function `finish`)."""
         finish(self.errors)

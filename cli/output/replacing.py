@@ -7,6 +7,7 @@ from contextlib import asynccontextmanager
 from cli.app import current_app, warn
 from cli.interrupts import omit_interrupt_note
 from cli.output.status_line import StatusLine
+from pyswarm.next_steps import advised
 from pyswarm.operations.volumes.events import Event, Notice, OnEvent
 from pyswarm.operations.volumes.replacing import Replaced
 
@@ -27,8 +28,6 @@ async def showing_steps(status: StatusLine | None = None) -> AsyncGenerator[OnEv
         yield show
 
 
-def show_way_back(replaced: Replaced) -> None:
-    for place in replaced.places:
-        warn(str(place))
-    if replaced.way_back:
-        warn(t"To return to it, run `{replaced.way_back}`")
+def describe_way_back(replaced: Replaced) -> list[str]:
+    undo = [advised(t"To return to it, run `{replaced.way_back}`")] if replaced.way_back else []
+    return [*map(str, replaced.places), *undo]

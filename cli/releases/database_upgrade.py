@@ -8,11 +8,14 @@ from typing import Any
 import click
 
 from cli.app import current_app, show_warning, warn
+from cli.backups.results import ChangedDatabase, list_previous
 from cli.completers import complete
 from cli.compose_files import Sources, environment_options
 from cli.consent import risk_options, will_ask
+from cli.output.answers import OwnCommand
 from cli.output.deploy import deploy_display
-from cli.output.replacing import show_way_back, showing_steps
+from cli.output.replacing import describe_way_back, showing_steps
+from cli.output.results import Result
 from cli.project import SERVICE, full_name, given_project, project_option
 from cli.releases import project
 from cli.releases.deploy import files_option
@@ -23,6 +26,7 @@ from pyswarm.docker.labels import DIRECTORY_LABEL
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.identity.stack_names import member_key, member_name, stack_of
 from pyswarm.identity.workloads import is_project_service
+from pyswarm.next_steps import advised
 from pyswarm.objects import Service
 from pyswarm.operations.databases.upgrade.containers import list_changed_settings, with_settings_of
 from pyswarm.operations.databases.upgrade.planning import NothingToConvert, plan_upgrade
@@ -39,7 +43,12 @@ lazy from deployer.loading import Stack
 lazy from pyswarm.client import Client
 
 
-@click.command()
+class Upgrade(ChangedDatabase):
+    image: str
+    """The image that the service runs afterwards. In a dry run it does not yet, and `previous` is empty."""
+
+
+@click.command(cls=OwnCommand)
 @click.argument("name", metavar="SERVICE", shell_complete=complete("service"))
 @files_option
 @project_option
@@ -50,7 +59,7 @@ lazy from pyswarm.client import Client
     "--dry-run", is_flag=True, help="Check the upgrade and show its plan, without changing anything."
 )
 @risk_options
-def upgrade(name: str, image: str | None, revert: bool, dry_run: bool, **options: Any) -> None:
+def upgrade(name: str, image: str | None, revert: bool, dry_run: bool, **options: Any) -> Result[Upgrade]:
     """Move a database to the major version or the C library that its Compose file now names.
 
     Edit the image's tag first. The database and the services that use it stop while the data is converted. The old
@@ -60,23 +69,24 @@ def upgrade(name: str, image: str | None, revert: bool, dry_run: bool, **options
     if (image or revert) and any(options.values()):
         raise click.UsageError("--image and --revert read no Compose file")
 
-    async def without_file(client: Client) -> None:
+    async def without_file(client: Client) -> Result[Upgrade]:
         service = await full_name(client, name, SERVICE)
-        await (_upgrade(client, service, image, dry_run) if image else _revert(client, service, dry_run))
+        return await (
+            _upgrade(client, service, image, dry_run) if image else _revert(client, service, dry_run)
+        )
 
-    async def from_file(client: Client, stack: Stack) -> None:
+    async def from_file(client: Client, stack: Stack) -> Result[Upgrade]:
         # Without -p, the files must show that they are that stack's.
         spec = await _read_service(client, replace(stack, derived_name=not given_project()), name)
         if not options["files"] and await client.git_source(stack.name):
             # A clone may have a developer's override file, which the stack has never got.
             spec = with_settings_of(spec, (await client.get(Service, spec.name)).spec)
-        await _upgrade(client, spec.name, spec, dry_run)
+        return await _upgrade(client, spec.name, spec, dry_run)
 
     if image or revert:
-        current_app().run(without_file)
-    else:
-        stack_name = given_project() or current_app().run(partial(_find_stack, name=name))
-        project.run_with_stack(Sources.of({**options, "project_name": stack_name}), None, None, from_file)
+        return current_app().run(without_file)
+    stack_name = given_project() or current_app().run(partial(_find_stack, name=name))
+    return project.run_with_stack(Sources.of({**options, "project_name": stack_name}), None, None, from_file)
 
 
 async def _find_stack(client: Client, name: str) -> str:
@@ -131,16 +141,15 @@ def _read_project_service(stack: Stack, deployed: ServiceSpec) -> ServiceSpec:
     return spec
 
 
-async def _upgrade(client: Client, name: str, wanted: ServiceSpec | str, dry_run: bool) -> None:
+async def _upgrade(client: Client, name: str, wanted: ServiceSpec | str, dry_run: bool) -> Result[Upgrade]:
     try:
         async with showing_steps() as show:
             plan = await plan_upgrade(client, name, wanted, show)
     except NothingToConvert as outcome:
+        service = await client.get(Service, name)
         if outcome.is_deployed and not dry_run:  # as after a command that was killed during the switch
-            service = await client.get(Service, name)
             await wait_until_serving(client, [service, *await find_writers(client, service)])
-        click.echo(str(outcome))
-        return
+        return Result(str(outcome), Upgrade(service=name, image=tag_of(service.spec), previous=()))
     old, new = plan.change.old, plan.change.new
     warn(f"{name}: {old.server} to {new.server} ({tag_of(new.spec)})")
     if changed := list_changed_settings(plan.change.service.spec.task.container, new.container):
@@ -152,21 +161,25 @@ async def _upgrade(client: Client, name: str, wanted: ServiceSpec | str, dry_run
     )
     for text in plan.warnings:
         show_warning(text)
+    data = Upgrade(service=name, image=tag_of(new.spec), previous=())
     if not _is_confirmed(dry_run):
-        return
+        return Result(f"{name} can be upgraded from {old.server} to {new.server}", data, text="")
     async with showing_steps() as show:
         upgraded = await upgrade_database(client, plan, show)
     tables, rows = len(upgraded.rows), sum(upgraded.rows.values())
-    click.echo(f"{name} runs {new.server}: {rows:,} rows in {tables:,} table{'s' * (tables != 1)}, as before")
-    show_way_back(upgraded.replaced)
-    stack = stack_of(new.spec)
+    data["previous"] = list_previous(upgraded.replaced.places)
+    stack, notes = stack_of(new.spec), describe_way_back(upgraded.replaced)
     if stack and isinstance(wanted, str):
-        warn(_describe_edit(plan.change.service.spec, new.spec))
+        notes.append(_describe_edit(plan.change.service.spec, new.spec))
     if (repository := await client.git_source(stack)) and repository.failure:
-        warn(t"The stack's last commit was not deployed: run `pyswarm stack git deploy {stack}`")
+        notes.append(
+            advised(t"The stack's last commit was not deployed: run `pyswarm stack git deploy {stack}`")
+        )
+    count = f"{rows:,} rows in {tables:,} table{'s' * (tables != 1)}"
+    return Result(f"{name} runs {new.server}: {count}, as before", data, notes=notes)
 
 
-async def _revert(client: Client, name: str, dry_run: bool) -> None:
+async def _revert(client: Client, name: str, dry_run: bool) -> Result[Upgrade]:
     async with showing_steps() as show:
         plan = await plan_revert(client, name, show)
     previous, since = plan.upgrade.previous, plan.upgrade.at
@@ -178,15 +191,16 @@ async def _revert(client: Client, name: str, dry_run: bool) -> None:
         f"the database loses every write since its upgrade at {format_moment(since)} "
         f"({human.ago(since, current_app().now()).lower()})"
     )
+    data = Upgrade(service=name, image=tag_of(previous), previous=())
     if not _is_confirmed(dry_run):
-        return
+        return Result(f"{name} can return to {tag_of(previous)}", data, text="")
     async with showing_steps() as show:
         replaced = await revert_upgrade(client, plan, show)
-    click.echo(f"{name} runs {tag_of(previous)} again")
-    for place in replaced.places:
-        warn(str(place))
+    data["previous"] = list_previous(replaced.places)
+    notes = [str(place) for place in replaced.places]
     if stack_of(previous):
-        warn(_describe_edit(plan.service.spec, previous))
+        notes.append(_describe_edit(plan.service.spec, previous))
+    return Result(f"{name} runs {tag_of(previous)} again", data, notes=notes)
 
 
 def _describe_pause(database: Service, paused: Sequence[Service]) -> str:

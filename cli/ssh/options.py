@@ -82,9 +82,12 @@ def given_flags(*, without: Collection[str]) -> list[str]:
 def given_arguments() -> list[str]:
     """Return the positional arguments of the running click command, preceded by `--`: for example `["--", "a", "b"]`.
 
-    Returns [] if there are none. Only variadic arguments (`nargs=-1`) are supported.
+    Returns [] if there are none.
     """
     ctx = click.get_current_context()
-    names = (param.name or "" for param in ctx.command.params if isinstance(param, click.Argument))
-    values = [str(value) for name in names for value in ctx.params[name]]
+    values: list[str] = []
+    for param in ctx.command.params:
+        if isinstance(param, click.Argument):
+            given = ctx.params[param.name or ""]
+            values += map(str, [given] if param.nargs == 1 else given)
     return ["--", *values] if values else []

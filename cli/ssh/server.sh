@@ -266,4 +266,4 @@ backup() {
     base64 -w 65536 "$work/backup" | sed 's/^/pyswarm-data /'
 }
 
-list_backups() { "$(installed)" backup --list; }
+list_backups() { "$(installed)" backup --list "$@"; }

@@ -32,6 +32,7 @@ from pyswarm.api import (
 )
 from pyswarm.api.planned_methods import PLANNED_METHODS
 from pyswarm.errors import Invalid, PyswarmError
+from pyswarm.next_steps import steps_of
 from pyswarm.objects import Node, Reason
 from pyswarm.specs import ServiceSpec
 from pyswarm.transport.rpc import Peer
@@ -122,7 +123,9 @@ class RiskService:
         sizes = await self.disk_survey.describe_sizes(volumes) if volumes else {}
         return [
             Effect(
-                kind=draft.kind, text=f"{draft.text} ({sizes[draft.sized.id]})" if draft.sized else draft.text
+                kind=draft.kind,
+                text=f"{draft.text} ({sizes[draft.sized.id]})" if draft.sized else draft.text,
+                next_steps=steps_of(draft.text),
             )
             for draft in drafts
         ]

@@ -8,6 +8,7 @@ from manager.core.staged import Staged, list_removed_previews, list_removed_serv
 from pyswarm.docker.human import count
 from pyswarm.identity.mentions import mention_stack
 from pyswarm.identity.stack_names import list_holders, stack_of
+from pyswarm.next_steps import advised
 from pyswarm.objects import (
     Config,
     DefinitionFile,
@@ -34,7 +35,7 @@ def describe_previews(staged: Staged) -> Iterator[Draft]:
             yield Draft("stays", "Its branch, whose next push makes a new preview")
     for stack in sorted(staged.removed_stacks):
         for kept in (copy for copy in staged.view.stack(stack).previews if copy.state == "active"):
-            text = f"The copy {kept.stack}. To remove it, run `pyswarm stack rm {kept.stack}`"
+            text = advised(t"The copy {kept.stack}. To remove it, run `pyswarm stack rm {kept.stack}`")
             yield Draft("stays", mention_stack(kept.stack, text))
 
 
@@ -58,7 +59,9 @@ def describe_history(staged: Staged) -> Iterator[Draft]:
     for stack in sorted({point.stack for _, point in staged.changed(RestorePoint) if point}):
         removal = find_last_removal(staged.view.stack(stack).restore_points, staged.view.revisions(stack))
         if removal and removal.revision:
-            text = f"A restore point for seven days. To undo the removal, run `pyswarm stack restore {stack}`"
+            text = advised(
+                t"A restore point for seven days. To undo the removal, run `pyswarm stack restore {stack}`"
+            )
             yield Draft("stays", mention_stack(stack, text))
     for before, source in staged.updated(GitSource):
         if source.paused and not before.paused:

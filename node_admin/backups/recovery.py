@@ -18,6 +18,7 @@ from pyswarm.api.node_commands import ListBackups, ProbePaths
 from pyswarm.client import Client
 from pyswarm.errors import Conflict, PyswarmError, Unavailable, Unconfirmed, accept_flags
 from pyswarm.identity.stack_names import stack_of
+from pyswarm.next_steps import advised
 from pyswarm.objects import Cluster, Node, Secret, Service, Volume
 from pyswarm.objects.anonymous_volumes import is_within
 from pyswarm.objects.volume_operations import Restore
@@ -34,6 +35,7 @@ from pyswarm.rules.volumes.backup_rules import backup_settings, choose_backup, c
 from pyswarm.rules.volumes.held_volumes import services_needing
 from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.specs import ClusterSpec, SecretSpec
+from pyswarm.status.wording import ACCEPT_LOST_HOME
 
 AT_ONCE = 4
 """The number of groups that are downloaded concurrently."""
@@ -347,15 +349,19 @@ async def spare_present_files(client: Client, recovery: VolumeRecovery, on_notic
     local, taken = await client.get(Node, "self"), list[str]()
     for volume in sorted((v for v in recovery.needed.values() if v.node_path), key=lambda v: v.node_path):
         name, path = volume.spec.name, volume.node_path
-        command = f"`pyswarm volume restore --only --node {local.id} {name}`"
+        command = advised(t"`pyswarm volume restore --only --node {local.id} {ACCEPT_LOST_HOME} {name}`")
         status = (await node_client.ask(client, ProbePaths(paths=(path,)))).get(path)
         if any(is_within(path, other) for other in taken):
-            recovery.lost[name] = (
-                f"another node or stack has the same path. To use this one's files, run {command}"
+            recovery.lost[name] = advised(
+                t"another node or stack has the same path. To use this one's files, run {command}"
             )
             del recovery.needed[name]
         elif status and status["has_content"]:
             await client.bind(volume, local.id, loaded=True)
-            on_notice(Notice(f"{path} has files on this machine, which stay. To replace them, run {command}"))
+            on_notice(
+                Notice(
+                    advised(t"{path} has files on this machine, which stay. To replace them, run {command}")
+                )
+            )
             del recovery.needed[name]
         taken.append(path)

@@ -116,6 +116,8 @@ class Effect(Message):
     kind: EffectKind = "changes"
     text: str = ""
     """A sentence or noun phrase without a final period, with names in backticks."""
+    next_steps: tuple[str, ...] = ()
+    """The command lines that `text` advises. See `pyswarm.next_steps`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -86,7 +86,7 @@ from pyswarm.rules.volumes.volume_writers import shared_database
 from pyswarm.specs import Dependency
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import is_among, reason, task_error, task_waiting, update_state
-from pyswarm.status.wording import advice, plain_text, point_to_dependency
+from pyswarm.status.wording import ACCEPT_LOST_HOME, advice, plain_text, point_to_dependency
 
 RECENT = 3600.0
 """Seconds for which past failures of a healthy service are still mentioned."""
@@ -1016,7 +1016,8 @@ def _failover(found: Volume, cluster: Snapshot) -> Iterable[str]:
         host = cluster.host(max(outdated_replicas(found), key=lambda copy: copy.at).node_id)
         yield advised(
             t"The volume {name} does not fail over, because its copy on {host} is from before its data was replaced. "
-            t"`pyswarm volume update --node {host} {name}` starts from that older data."
+            t"If its node is off, `pyswarm volume update --node {host} {ACCEPT_LOST_HOME} {name}` "
+            t"starts from that older data."
         )
     elif found.started_from:
         if _describe_offers(left_data.notices(found, cluster.known.nodes)):  # that notice states the failover
@@ -1076,7 +1077,8 @@ def _stale_replica_choice(volume: Volume, cluster: Snapshot) -> str | None:
     name, host = volume.spec.name, cluster.host(copy.node_id)
     return advised(
         t"The failover of {name} is held back, because its copy on {host} was already far overdue. Bring its node "
-        t"back, or run `pyswarm volume update --node {host} {name}` to go back to {left_data.format_moment(copy.at)}."
+        t"back, or turn it off and run `pyswarm volume update --node {host} {ACCEPT_LOST_HOME} {name}` to go back to "
+        t"{left_data.format_moment(copy.at)}."
     )
 
 

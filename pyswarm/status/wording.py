@@ -18,6 +18,8 @@ from pyswarm.objects import Reason
 from pyswarm.status.codes import CHECK_TIMED_OUT, Code, DiskProblem, PullProblem
 
 TAKE_OVER = "If the original cluster is lost, run `pyswarm backup --take-over`"
+ACCEPT_LOST_HOME = "--accept home-may-still-write"
+"""An advised command needs this to take a volume from a node that is down. Its sentence says that the node is gone."""
 CONTINUE_RESTORE = "If `pyswarm restore` is no longer running, repeat the same command to continue"
 
 
@@ -667,7 +669,8 @@ def _start_elsewhere(fields: Fields) -> str:
         )
         text += " {copy} has no copy of {uncopied}." if fields["copy"] else ""
     elif fields["copy"]:
-        text = "`pyswarm volume update --node {copy} {volume}` starts the service from the copy on {copy}."
+        command = "pyswarm volume update --node {copy} " + ACCEPT_LOST_HOME + " {volume}"
+        text = f"`{command}` starts the service from the copy on {{copy}}."
     else:
         text = (
             "`pyswarm volume update --node NODE {volume}` starts the service on NODE. "
@@ -688,7 +691,7 @@ def _volume_node_advice(fields: Fields) -> str:
     if found_on := fields["found_on"]:
         return advised(
             t"{found_on} has joined again as a new node and has data of this volume. "
-            t"`pyswarm volume update --node {found_on} {volume}` starts the service with that data."
+            t"`pyswarm volume update --node {found_on} {ACCEPT_LOST_HOME} {volume}` starts the service with that data."
         )
     if cause == Code.NODE_EXPECTED_BACK:
         return f"The service starts by itself when {node} is back."

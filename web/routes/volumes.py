@@ -85,7 +85,7 @@ async def fail_over(call: Call) -> web.StreamResponse:
 async def restore(call: Call) -> web.StreamResponse:
     """Start restoring the latest backup on a node."""
     volume, target = await call.get_object(Volume), await _target(call)
-    started = await return_to_point(
+    started, _, _ = await return_to_point(
         call.client, volume.id, BackupReference(), ignore, call.clock, node=target, detach=True
     )
     return json_response({"id": started.id})

@@ -45,7 +45,7 @@ def find_changed_passwords(staged: Staged) -> Iterator[Reason]:
                 # Other images need the variable at each start, or turn off authentication without it.
                 is_optional = engine == POSTGRESQL.name and not name
                 if old and new not in (None, old) and (not is_optional or _others_lose(staged, after, old)):
-                    yield _describe(staged.view, after, name or "password")
+                    yield _describe(staged.view, after, name or "password", engine)
 
 
 def _others_lose(staged: Staged, server: Service, password: str) -> bool:
@@ -123,12 +123,13 @@ def _read_file(staged: Staged, spec: ServiceSpec, path: str) -> str | None:
     return None
 
 
-def _describe(view: View, service: Service, variable: str) -> Reason:
+def _describe(view: View, service: Service, variable: str, engine: str) -> Reason:
     name, stack = service.spec.name, stack_of(service)
+    statement = "db.changeUserPassword()" if engine == MONGODB.name else "ALTER USER"
     text = (
         f"service {name} would get another {variable}, but its database keeps the old password, so clients with the "
         "new one could not log in. Use the old value, or change the password in the database first, for example with "
-        "`ALTER USER`"
+        f"`{statement}`"
     )
     if stack and view.stack(stack).variables:
         text += advised(t". `pyswarm stack env ls {stack} --replaced --reveal` shows earlier stored values")

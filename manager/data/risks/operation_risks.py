@@ -29,6 +29,7 @@ from pyswarm.rules.volumes.volume_owners import display_name
 from pyswarm.rules.volumes.volume_titles import mention_name
 from pyswarm.status.phrases import join, phrase
 from pyswarm.status.risks import RiskCode, new_risk
+from pyswarm.status.wording import ACCEPT_LOST_HOME
 
 
 class ArrivingData(NamedTuple):
@@ -87,7 +88,9 @@ def find_empty_starts(staged: Staged) -> Iterator[Reason]:
             yield new_risk(RiskCode.REPLICA_PASSED_OVER, text, volume=name, node=home.id)
         elif has_data(before):
             place = home.hostname_or_id if home else "any node without its data"
-            text = f"{display_name(before)} would start empty on {place}. {_describe_way_to_data(view, before, home)}"
+            way = _describe_way_to_data(view, before, home)
+            text = f"{display_name(before)} would start empty on {place}. "
+            text += way if home else str(way)  # with the placeholder NODE, it is no step
             yield new_risk(RiskCode.VOLUME_STARTS_EMPTY, text, volume=name, node=after.node_id)
 
 
@@ -99,10 +102,11 @@ def _describe_way_to_data(view: View, volume: Volume, target: Node | None) -> st
         and not is_disk_awaited(view, volume)
     ):
         return advised(t"To move it with its data, run `pyswarm volume move {name} {host}`")
+    accept = f" {ACCEPT_LOST_HOME}" if second_writer_warning(volume, view.nodes()) else ""
     if stack := find_logged_stack(volume):
-        return advised(t"To start from its backup and its log, run `pyswarm stack restore {stack}`")
+        return advised(t"To start from its backup and its log, run `pyswarm stack restore{accept} {stack}`")
     if volume.backups.at:
-        return advised(t"To start from its backup, run `pyswarm volume restore --node {host} {name}`")
+        return advised(t"To start from its backup, run `pyswarm volume restore --node {host}{accept} {name}`")
     return f"To keep its data, bring back {view.hostname(volume.node_id)} with the disk that has it"
 
 

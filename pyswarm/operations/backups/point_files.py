@@ -35,6 +35,10 @@ class PointFiles:
     def __str__(self) -> str:
         return _describe(self.point) if self.point else f"backup {self.snapshot}"
 
+    @property
+    def id(self) -> str:
+        return self.point.id if self.point else self.snapshot
+
     async def list(self, path: str) -> AsyncGenerator[ask.SavedFile]:
         """Yield `path` and all that is below it."""
         async with self._explaining(path), aclosing(self._batches(path)) as batches:

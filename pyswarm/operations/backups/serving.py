@@ -6,6 +6,7 @@ from contextlib import suppress
 
 from pyswarm.errors import Unavailable
 from pyswarm.identity.stack_names import stack_of
+from pyswarm.next_steps import join_advice
 from pyswarm.objects import Service, Volume, alive
 from pyswarm.objects.anonymous_volumes import mounts_of
 from pyswarm.objects.volumes import volume_name
@@ -75,7 +76,7 @@ async def wait_until_serving(
     except NotConverged as error:
         outcome = f"the data of volume {display_name(volume)} is in place, but its services do not serve"
         raise NotConverged(
-            "\n".join((outcome, str(error), *map(ReplacedData.with_undo, replaced)))
+            join_advice("\n", (outcome, str(error), *map(ReplacedData.with_undo, replaced)))
         ) from error
 
 

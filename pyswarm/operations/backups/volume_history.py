@@ -4,10 +4,12 @@ import asyncio
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from typing import NamedTuple
 
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError
 from pyswarm.images.access import without_password
+from pyswarm.next_steps import fill
 from pyswarm.objects import Node, NodeState, Volume, VolumeCopy
 from pyswarm.operations.backups.events import Notice, OnEvent, RestorePhase
 from pyswarm.operations.backups.serving import wait_until_serving
@@ -101,6 +103,13 @@ async def add_backups(
     return replace(history, points=list_points(volume, kept, backups, latest), settings=settings)
 
 
+class Returned(NamedTuple):
+    volume: Volume
+    point: VolumePoint | None
+    """None for a backup that the node has looked up itself."""
+    replaced: Sequence[ReplacedData]
+
+
 async def return_to_point(
     client: Client,
     ref: str,
@@ -111,7 +120,7 @@ async def return_to_point(
     node: str = "",
     only: bool = False,
     detach: bool = False,
-) -> Volume:
+) -> Returned:
     """Return a volume, which may have been removed, to any restore point. The options are as for `restore_volume`."""
     try:
         target = source = await fetch_history(client, ref)
@@ -162,10 +171,10 @@ async def return_to_point(
             )
             volume, replaced = restored.volume, restored.replaced
             if restored.became_copy:
-                on_event(Notice(_BECAME_COPY.format(name=volume.spec.name), "note"))
+                on_event(Notice(fill(_BECAME_COPY, {"name": volume.spec.name}), "note"))
     for data in replaced:
         on_event(Notice(data.with_undo(), "note"))
-    return volume
+    return Returned(volume, point, replaced)
 
 
 async def locate_point(

@@ -10,6 +10,7 @@ from pyswarm.api.node_commands import VolumeCopies
 from pyswarm.docker.labels import KEPT_OF, KEPT_SOURCE
 from pyswarm.docker.time_parsing import parse_rfc3339
 from pyswarm.errors import Conflict, PyswarmError
+from pyswarm.next_steps import advised
 from pyswarm.objects import Node, NodeState, Volume
 from pyswarm.objects.volume_operations import Load, Restore
 from pyswarm.remote import node_client
@@ -162,7 +163,7 @@ class ReplacedData:
         return restore_command(display_name(self.volume), BackupReference(snapshot=(self.point_id or "")[:8]))
 
     def with_undo(self) -> str:
-        return f"{self}. To return to it, run `{self.undo_command}`" if self.point_id else str(self)
+        return advised(t"{self}. To return to it, run `{self.undo_command}`") if self.point_id else str(self)
 
 
 async def replaced_data(client: Client, volume: Volume, before: Sequence[Volume]) -> list[ReplacedData]:

@@ -15,7 +15,7 @@ from pyswarm.api.node_commands import FindSwapObstacle
 from pyswarm.api.replacements import scratch_name
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError, Unavailable, reworded
 from pyswarm.identity.stack_names import stack_filter, stack_of
-from pyswarm.next_steps import join_advice, step
+from pyswarm.next_steps import advised, join_advice, step
 from pyswarm.objects import Node, PlanBasis, Reason, Service, Volume
 from pyswarm.objects.volume_operations import Load
 from pyswarm.operations.events import ignore
@@ -142,8 +142,10 @@ async def replace_data(
         if wanted.awaits_start:
             await start_on_new_data(client, stack, await replacement.list_services(), on_event)
     except NotConverged as error:
-        advice = f". To return to the old data, run `{replaced.way_back}`" if replaced.way_back else ""
-        raise NotConverged(f"{error}\nThe data was replaced{advice}") from None
+        advice = (
+            advised(t". To return to the old data, run `{replaced.way_back}`") if replaced.way_back else ""
+        )
+        raise NotConverged(t"{error}\nThe data was replaced{advice}") from None
     return replaced
 
 
@@ -234,7 +236,7 @@ class _Replacement:
         first = self._volumes[0]
         if wanted.delivery:
             await self._end_delivery()
-            return Replaced([ReplacedData(first, kept_in=first.spec.name)], wanted.way_back)
+            return Replaced([ReplacedData(first, kept_in=first.spec.name)], step(wanted.way_back))
         places = await replaced_data(client, first, self._volumes)
         return Replaced(places, await _find_way_back(client, places, wanted.way_back))
 
@@ -380,7 +382,7 @@ async def _find_way_back(client: Client, places: Sequence[ReplacedData], fallbac
             points = (await client.restore_points(stack, only_recorded=True)).restore_points
             if any(entry.kept in kept for point in points for entry in point.volumes):
                 return step(f"pyswarm stack restore {stack} --undo")
-    return step(fallback) or join_advice(" && ", (step(data.undo_command) for data in places if data.kept_in))
+    return step(fallback) or join_advice(" && ", (data.undo_command for data in places if data.kept_in))
 
 
 async def wait_for_replacements(client: Client, subject: Service | str, on_event: OnEvent = ignore) -> None:

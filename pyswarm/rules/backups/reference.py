@@ -5,9 +5,11 @@
 """
 
 import re
+import shlex
 from dataclasses import dataclass
 
 from pyswarm.errors import Invalid
+from pyswarm.next_steps import step
 from pyswarm.plumbing.clock import rfc3339
 
 LATEST = "latest"
@@ -51,4 +53,4 @@ def restore_command(name: str, backup: BackupReference, *, node: str = "", only:
         words += ["--at", f"{rfc3339(backup.at)[:19]}Z"]
     if only:
         words.append("--only")
-    return " ".join([*words, name])
+    return step(" ".join([*words, shlex.quote(name)]))

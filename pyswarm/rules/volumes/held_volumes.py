@@ -13,7 +13,7 @@ from pyswarm.rules.tasks.states import holds_resources, wanted
 from pyswarm.rules.volumes.left_data import holds_offered_data
 from pyswarm.rules.volumes.volume_owners import inherited_at
 from pyswarm.rules.volumes.volume_titles import bound_path
-from pyswarm.status.wording import MOVE_STEPS
+from pyswarm.status.wording import ACCEPT_LOST_HOME, MOVE_STEPS
 
 
 def held_volumes(
@@ -167,8 +167,8 @@ def move_remedy(held: HeldVolumesResponse) -> str:
     update = "pyswarm node update --availability"
     if lost := next((volume for volume in held.volumes if volume.home_lost), None):
         return (
-            f"Bring the home node of {lost.title} back, or run `pyswarm volume update --node {held.hostname} "
-            f"{lost.name}` and then `{update} drain --wait {held.hostname}`"
+            f"Bring the home node of {lost.title} back, or turn it off, run `pyswarm volume update --node "
+            f"{held.hostname} {ACCEPT_LOST_HOME} {lost.name}` and then `{update} drain --wait {held.hostname}`"
         )
     if not held.drained:
         return f"Move the data first: run `{update} drain --wait {held.hostname}` on a manager"

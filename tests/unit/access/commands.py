@@ -108,7 +108,7 @@ _LINES = """
     volume rm shop_data
     volume update --label-add a=b shop_data
     volume verify shop_spare
-    database dump shop_web
+    database dump shop_web -o dump.sql
     database load shop_web -i secret.txt
     database upgrade --dry-run shop_web
     domain acme

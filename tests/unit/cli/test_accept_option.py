@@ -39,3 +39,10 @@ def test_a_migration_over_ssh_passes_the_acceptance_on(monkeypatch):
     monkeypatch.setattr("cli.ssh.remote_command._run", lambda _, arguments: sent.extend(arguments) or 0)
     CliRunner().invoke(cli, ["-H", "ssh://server.test", "migrate", "--apply", "--accept", "guard-bypassed"])
     assert sent == ["migrate", "--apply", "--accept=guard-bypassed"]
+
+
+def test_a_rejoin_over_ssh_passes_the_address_on(monkeypatch):
+    sent = []
+    monkeypatch.setattr("cli.ssh.remote_command._run", lambda _, arguments: sent.extend(arguments) or 0)
+    CliRunner().invoke(cli, ["-H", "ssh://server.test", "rejoin", "192.0.2.1"])
+    assert sent == ["rejoin", "--", "192.0.2.1"]

@@ -37,9 +37,9 @@ def back_up(state_dir: Path, *contents: bytes) -> Path:
 def test_the_list_marks_damaged_backups_if_it_has_the_key(tmp_path: Path) -> None:
     newest = back_up(tmp_path, b"old", b"new")
     newest.write_bytes(newest.read_bytes()[:-1])
-    assert state_table.table(tmp_path).split().count("unchecked") == 2
+    assert state_table.list_backups(tmp_path).text.split().count("unchecked") == 2
     SEALER.save(tmp_path / SEAL_KEY)
-    _, first, second = state_table.table(tmp_path).splitlines()
+    _, first, second = state_table.list_backups(tmp_path).text.splitlines()
     assert "unreadable" in first.split() and "intact" in second.split()
 
 

@@ -5,7 +5,7 @@ import socket
 import ssl
 import threading
 import time
-from contextlib import nullcontext, suppress
+from contextlib import suppress
 from dataclasses import replace
 
 import pytest
@@ -23,7 +23,7 @@ from node_admin.backups.images import RestoredImages
 from node_admin.backups.survivors import Declared, Survey
 from pyswarm.client import Client
 from pyswarm.diagnosis import explanations
-from pyswarm.errors import Conflict, Invalid, PermissionDenied, PyswarmError
+from pyswarm.errors import Conflict, Invalid, PermissionDenied
 from pyswarm.host import nodeconfig
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.objects import (
@@ -167,7 +167,7 @@ def test_data_on_a_machine_wins_over_a_backup():
     text = "\n".join(restore_output.survivor_lines(plan, survey, manager, {"w2"}))
     assert "Node w2 has reconnected" in text and "run on w2" not in text
     assert "run on w1: pyswarm rejoin new:2378" in text
-    assert "pyswarm volume update --node w2 replicated" in text
+    assert "pyswarm volume update --node w2 --accept home-may-still-write replicated" in text
 
     plan = recovery.plan(groups, local, Survey(declared=Declared(lost=frozenset({"old"}))), {}, ())
     assert (len(plan.needed), plan.held, plan.local) == (5, {}, [])
@@ -206,7 +206,7 @@ def test_only_a_lost_volume_that_a_service_needs_is_said_to_delay_it():
     cluster = _restored(stage)
     plan = recovery.VolumeRecovery(lost=dict.fromkeys(("rows", "spare"), "it has no backup"))
     rows, spare = restore_output.lost_lines(plan, cluster.known.nodes["new"], cluster)
-    assert "Its services wait; `pyswarm volume update --node new --accept volume-starts-empty rows`" in rows
+    assert "Its services wait; `pyswarm volume update --node new --accept volume-starts-empty" in rows
     assert spare == "volume spare: it has no backup. No service uses it"
 
 
@@ -241,8 +241,8 @@ def test_a_restore_fails_unless_everything_is_back(line, volumes, images, error)
         took_over=True,
         file_error=None,
     )
-    with pytest.raises(PyswarmError, match=error) if error else nullcontext():
-        restore_output.check_complete(report)
+    result = restore_output.conclude(report)
+    assert error in str(result.error) if error else result.error is None
 
 
 def test_a_restored_volume_on_a_node_that_fails_a_constraint_needs_no_other_node():

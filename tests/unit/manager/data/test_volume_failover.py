@@ -79,7 +79,10 @@ def test_a_replica_that_has_caught_up_takes_over():
 def test_a_held_back_failover_names_the_command_that_decides_it():
     stage = replicated("tick 10m", "down n1", "tick 2m")
     remedy = verdict(stage).problem.remedy
-    assert "held back" in remedy and "`pyswarm volume update --node n2 data`" in remedy
+    assert (
+        "held back" in remedy
+        and "`pyswarm volume update --node n2 --accept home-may-still-write data`" in remedy
+    )
     assert remedy in [notice.body for notice in service_notices(stage)]
     assert verdict(run(stage, "bind data n2", "tick 10s")).state == State.CHECK_DATA
 

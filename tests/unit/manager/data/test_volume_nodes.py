@@ -136,7 +136,7 @@ def test_data_on_an_unrecognised_machine_is_offered_but_not_used():
     stage = Stage(*DATABASE, "down n1")
     join_again(stage, volumes=("data",))
     assert running_on(stage) == []
-    assert "`pyswarm volume update --node n1 data`" in advice(waiting(stage))
+    assert "`pyswarm volume update --node n1 --accept home-may-still-write data`" in advice(waiting(stage))
 
 
 def test_a_duplicate_name_means_the_live_node_except_for_removal():

@@ -166,7 +166,7 @@ def test_a_stack_lists_only_its_unhealthy_services() -> None:
 def test_a_volume_on_a_down_node_suggests_failover_instead_of_a_move() -> None:
     cause = reason(Code.WAITING_FOR_VOLUME_NODE, reason(Code.NODE_DOWN), node="w1", volume="data", copy="w2")
     held = task(1, TaskState.PENDING, err=cause.text, reason=cause)
-    assert "volume update --node w2 data" in explained(held).todo[0]
+    assert "volume update --node w2 --accept home-may-still-write data" in explained(held).todo[0]
 
 
 def test_a_failed_backup_is_unhealthy() -> None:

@@ -1,6 +1,5 @@
 """The status of the backups, and how `backup --status`, `doctor`, `why` and notifications show it."""
 
-import json
 import time
 from dataclasses import replace
 
@@ -35,6 +34,7 @@ from pyswarm.specs import (
 )
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_backup_failure
+from tests.unit.answers import ask
 from tests.unit.cli_manager import CliManager
 
 NOW, DAY = time.time(), 86_400.0
@@ -163,7 +163,7 @@ def test_writable_bind_mounts_are_listed_as_not_protected(tmp_path):
         "web", bind("/srv/media/"), bind("/srv/site", read_only=True), bind("/var/run/docker.sock")
     )
     with CliManager(tmp_path, objects=[Cluster(id="c"), web, mounting("job", bind("/srv/media"))]) as pyswarm:
-        rows = map(json.loads, pyswarm("backup", "--status", "--format", "json", code=1).stdout.splitlines())
+        rows = ask(pyswarm, "backup --status")["items"]
         assert [(row["Name"], row["Status"], row["Detail"]) for row in rows if row["Kind"] == "bind"] == [
             ("/srv/media", "not protected", "no task of job, web has found it on a node's own disk")
         ]
@@ -222,7 +222,7 @@ def test_a_cluster_without_settings_gets_a_note_and_no_problem(tmp_path):
     with CliManager(tmp_path, objects=[Cluster(id="c"), NEVER]) as pyswarm:
         assert "volume data not protected" in " ".join(pyswarm("backup", "--status", code=1).stdout.split())
         assert "nor are these volumes: data." in " ".join(pyswarm("doctor", "--all").stdout.split())
-        assert "--format needs --status" in pyswarm("backup", "--list", "--format", "json", code=None).stderr
+        assert "needs --status" in pyswarm("backup", "--list", "--format", "yaml", code=None).stderr
 
 
 @pytest.mark.parametrize(
@@ -235,7 +235,7 @@ def test_a_cluster_without_settings_gets_a_note_and_no_problem(tmp_path):
 )
 def test_a_problem_under_the_clusters_settings_is_shown_and_notified(tmp_path, volume, status, title):
     with CliManager(tmp_path, objects=[ALL, volume]) as pyswarm:
-        rows = map(json.loads, pyswarm("backup", "--status", "--format", "json", code=1).stdout.splitlines())
+        rows = ask(pyswarm, "backup --status")["items"]
         assert [(row["Status"], row["Problem"]) for row in rows if row["Name"] == "data"] == [(status, True)]
         for command in (("doctor", "--all"), ("doctor",)):
             assert "backups: 1 problem\n  - volume data: " in pyswarm(*command, code=1).stdout
