@@ -28,7 +28,7 @@ def test_users_are_created_changed_listed_and_removed(swarm, tmp_path):
     assert " ".join(lines[1].split()).startswith("ann viewer ")
     assert " ".join(lines[2].split()).startswith("bob operator=blog,shop viewer ")
     swarm("user", "update", "ann", "--role", "admin")
-    assert json.loads(swarm("user", "ls", "--format", "json").stdout.splitlines()[0])["Roles"] == "admin"
+    assert json.loads(swarm("user", "ls", "--format", "json").stdout)["items"][0]["Roles"] == "admin"
     swarm("user", "password", "bob", "--password-stdin", input="battery staple horse\n")
     assert (
         "did you mean bob"
