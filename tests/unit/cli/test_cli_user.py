@@ -32,12 +32,12 @@ def test_users_are_created_changed_listed_and_removed(swarm, tmp_path):
     swarm("user", "password", "bob", "--password-stdin", input="battery staple horse\n")
     assert (
         "did you mean bob"
-        in swarm("user", "password", "bop", "--password-stdin", input="a much longer one\n", code=1).stderr
+        in swarm("user", "password", "bop", "--password-stdin", input="a much longer one\n", code=6).stderr
     )
     assert "15 characters" in swarm("user", "password", "bob", "--password-stdin", input="x\n", code=1).stderr
     swarm("context", "export", "laptop", str(tmp_path / "file"), "--user", "bob")
     assert swarm("user", "rm", "ann", "bob").stdout == "ann\nbob\n"
-    assert "no such user" in swarm("user", "rm", "ann", code=1).stderr.lower()
+    assert "no such user" in swarm("user", "rm", "ann", code=6).stderr.lower()
     events = swarm("events", "--since", "1h", "--until", "0s", "--filter", "type=user").stdout
     assert [line.split()[1:3] for line in events.splitlines()] == [
         ["user", action] for action in ("create", "create", "update", "update", "remove", "remove")
