@@ -56,6 +56,7 @@ class Withholding:
         if access.may("operator"):
             return reply
         reader = _Reader(access, view, self._maskers, self._key, _planned_preview(access, request))
+        shown: Any
         match request, reply:
             case [NodeCommand() as command], NodeReply():
                 shown = reader.node_reply(command, reply)
