@@ -108,7 +108,7 @@ def test_a_move_keeps_the_generation_and_its_replicas():
 
 def test_an_empty_start_says_where_the_replica_is_until_the_user_chooses():
     stage = Stage(*REPLICATED, "down n1", "bind data n3")
-    assert "`pyswarm volume update --node n2 --accept home-may-still-write data`" in advice(stage)
+    assert "`pyswarm volume update --node n2 data`" in advice(stage)
     stage._change(lambda tx: record_kept(tx, record(stage), "data.kept-1", "n2"))
     assert f"`pyswarm volume restore --snapshot {record(stage, 'data.kept-1').id[:8]} data`" in advice(stage)
     assert query.in_use(record(stage, "data.kept-1"), stage.view)
