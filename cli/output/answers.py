@@ -13,11 +13,11 @@ import click
 
 from cli.app import warn
 from cli.lazy import GoCommand, find_invocation
-from cli.output.results import EXIT_CODES, Answer, FailedRelease, Failure, NextStep, Outcome, Result, Risk
+from cli.output.errors import EXIT_CODES, Failure, Outcome, describe_failure, error_line, flatten
+from cli.output.results import Answer, FailedRelease, NextStep, Result, Risk
 from cli.reply import current_reply
 from pyswarm.errors import PermissionDenied, Unconfirmed, accept_flags
 from pyswarm.next_steps import steps_of
-lazy from cli.output.errors import describe_failure, error_line, flatten
 lazy from cli.output.screen import allows_colour
 lazy from pyswarm.objects import StackRevision
 lazy from pyswarm.plumbing.message import own_fields

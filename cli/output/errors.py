@@ -4,10 +4,11 @@ import errno
 import os
 import re
 import sys
+from enum import StrEnum
+from typing import NamedTuple
 
 import click
 
-from cli.output.results import Failure, Outcome
 from pyswarm.errors import (
     Invalid,
     NoSuchObject,
@@ -28,6 +29,31 @@ _DISK_ERRORS = {
     errno.EROFS: ": check the kernel log (`dmesg`), repair the disk and mount it again",
 }
 """Hints for errors caused by the disk rather than by pyswarm."""
+
+
+class Outcome(StrEnum):
+    """What the caller should do next."""
+
+    SUCCEEDED = "succeeded"
+    FAILED = "failed"
+    USAGE = "usage"
+    NEEDS_PERSON = "needs-person"
+    NOT_ALLOWED = "not-allowed"
+    NOT_FOUND = "not-found"
+    UNREACHABLE = "unreachable"
+    INTERRUPTED = "interrupted"
+
+
+EXIT_CODES = {
+    Outcome.SUCCEEDED: 0,
+    Outcome.FAILED: 1,
+    Outcome.USAGE: 2,
+    Outcome.NEEDS_PERSON: 4,
+    Outcome.NOT_ALLOWED: 5,
+    Outcome.NOT_FOUND: 6,
+    Outcome.UNREACHABLE: 7,
+    Outcome.INTERRUPTED: 130,
+}
 _OUTCOMES = {
     Unconfirmed: Outcome.NEEDS_PERSON,
     PermissionDenied: Outcome.NOT_ALLOWED,
@@ -37,6 +63,12 @@ _OUTCOMES = {
     PyswarmError: Outcome.FAILED,
 }
 """The first class that an error belongs to decides."""
+
+
+class Failure(NamedTuple):
+    outcome: Outcome
+    code: str
+    message: str
 
 
 class InvalidTemplate(Invalid):

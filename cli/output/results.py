@@ -4,12 +4,15 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from enum import StrEnum
-from typing import NamedTuple, TypedDict
+from typing import TypedDict
 
+from cli.output.errors import Outcome
 from pyswarm.errors import PyswarmError
 lazy from cli.output.table import Layout, formatted
 lazy from pyswarm.docker.gotemplate import Struct
+
+HAS_CHANGES = 3
+"""The exit code of a plan or a comparison that has found changes, if it was asked to tell."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,39 +69,6 @@ def conclude_run(exit_code: int) -> Result[Ran]:
     return Result(
         data=Ran(exit_code=exit_code), error=CommandFailed() if exit_code else None, exit_code=exit_code
     )
-
-
-class Outcome(StrEnum):
-    """What the caller should do next."""
-
-    SUCCEEDED = "succeeded"
-    FAILED = "failed"
-    USAGE = "usage"
-    NEEDS_PERSON = "needs-person"
-    NOT_ALLOWED = "not-allowed"
-    NOT_FOUND = "not-found"
-    UNREACHABLE = "unreachable"
-    INTERRUPTED = "interrupted"
-
-
-HAS_CHANGES = 3
-"""The exit code of a plan or a comparison that has found changes, if it was asked to tell."""
-EXIT_CODES = {
-    Outcome.SUCCEEDED: 0,
-    Outcome.FAILED: 1,
-    Outcome.USAGE: 2,
-    Outcome.NEEDS_PERSON: 4,
-    Outcome.NOT_ALLOWED: 5,
-    Outcome.NOT_FOUND: 6,
-    Outcome.UNREACHABLE: 7,
-    Outcome.INTERRUPTED: 130,
-}
-
-
-class Failure(NamedTuple):
-    outcome: Outcome
-    code: str
-    message: str
 
 
 class Risk(TypedDict):

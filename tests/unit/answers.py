@@ -9,7 +9,8 @@ from jsonschema import Draft202012Validator
 
 from cli.main import cli
 from cli.output.answers import OwnCommand
-from cli.output.results import EXIT_CODES, HAS_CHANGES
+from cli.output.errors import EXIT_CODES
+from cli.output.results import HAS_CHANGES
 
 SCHEMA = json.loads((Path(__file__).parents[2] / "docs/reference/output.schema.json").read_text())
 
