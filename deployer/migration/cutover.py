@@ -30,7 +30,7 @@ from pyswarm.objects import Node, Volume, volume_name
 from pyswarm.objects.anonymous_volumes import mounts_of
 from pyswarm.operations.removal import wait_until_gone
 from pyswarm.plumbing.clock import Clock
-from pyswarm.plumbing.concurrency import first_result
+from pyswarm.plumbing.concurrency import run_concurrently, until_first
 from pyswarm.remote import node_client
 from pyswarm.remote.wait import Wait, converged
 from pyswarm.rules.services.convergence.progress import Progress
@@ -243,7 +243,9 @@ class Cutover:
         ids = [service.id for service in services if not service.spec.stopped]
         watch = _FirstHealthy(self._clock)
         converging = converged(self._client, Wait(services=ids, timeout=timeout), self._clock, watch)
-        await first_result(converging, self._fail_once_unhealthy(ids))
+        async with run_concurrently(converging, self._fail_once_unhealthy(ids)) as (waited, failed):
+            await until_first(waited, failed)
+            await (waited if waited.done() else failed)
         before = await self._running_tasks()
         await asyncio.sleep(watch.since + PROBATION - self._clock.monotonic())
         after = await self._running_tasks()
