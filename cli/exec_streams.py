@@ -18,7 +18,7 @@ from typing import IO
 from cli.output.pipes import write_all
 from cli.signals import handling
 from pyswarm.api import ExecInputMessage, ExecStart
-from pyswarm.errors import Conflict, Unavailable
+from pyswarm.errors import Conflict, PyswarmError, Unavailable
 from pyswarm.remote.detach_keys import DETACH_KEYS, Keys
 lazy from pyswarm.client import Client
 
@@ -71,8 +71,10 @@ async def attach(client: Client, start: ExecStart, keys: Keys | None = None, *, 
     return code
 
 
-class ConnectionLost(Unavailable):
-    """An attached command's stream was cut. The message says what happens to the command."""
+class ConnectionLost(PyswarmError):
+    """An attached command's stream was cut. It may still run, as the message says, so a retry is not safe."""
+
+    error_code = "connection-lost"
 
 
 def _fate(start: ExecStart) -> str:

@@ -18,7 +18,7 @@ from deployer.binds.nodes import Presence, probe
 from deployer.binds.placement import is_within, node_binds
 from deployer.events import Listener, Notice
 from pyswarm.api.node_commands import CopyPaths, DigestPath, FillVolume
-from pyswarm.errors import Conflict, Invalid, PyswarmError, Unavailable
+from pyswarm.errors import Conflict, Invalid, PyswarmError
 from pyswarm.identity.stack_names import stack_filter, stack_labels
 from pyswarm.objects import Node, Service, Volume
 from pyswarm.operations.volumes.copies import copies_of
@@ -204,7 +204,7 @@ class _Copier:
                     if not any(task.service_id in ids and holds_resources(task) for task in tasks):
                         break
         except TimeoutError:
-            raise Unavailable("the services did not stop for the copy: see `pyswarm stack ps`") from None
+            raise Conflict("the services did not stop for the copy: see `pyswarm stack ps`") from None
 
     async def _fill(self, name: str, node: Node, *, from_node: bool) -> None:
         client, sources, labels = self._client, self._sources[name], stack_labels(self._specs.stack)

@@ -280,10 +280,10 @@ class Cutover:
                 )
                 await self.revert(copy_back=False)
         except (PyswarmError, OSError) as error:
-            return Unavailable(
+            return PyswarmError(
                 f"the migration of {self._names} failed, and so did the return to Docker: {error}"
             )
-        return Unavailable(
+        return PyswarmError(
             f"{self._names} was not migrated, and Docker runs it again: {str(cause).splitlines()[0]}"
         )
 

@@ -179,7 +179,7 @@ def _identity(info: Json) -> tuple[str, str, str]:
 async def _info(client: Client | None, engine: Engine) -> Json:
     version = await engine.call(client, "GET", "/version")
     if (version.get("Platform") or {}).get("Name") == "pyswarm":
-        raise Unavailable(f"{engine.socket} is pyswarm's own socket, not Docker's")
+        raise Invalid(f"{engine.socket} is pyswarm's own socket, not Docker's")
     return await engine.call(client, "GET", "/info")
 
 

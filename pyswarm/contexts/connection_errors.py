@@ -39,13 +39,13 @@ def _certificate_error(root_ca: str, address: str) -> Unavailable | None:
         return _untrusted(address)
     except OSError, ValueError, TypeError, Invalid:  # no server, or a damaged address or root
         return None
-    return Unavailable(
+    return Untrusted(
         f"the manager at {address} is running, but did not accept this context's certificate. {_IF_ROTATED}"
     )
 
 
-def _untrusted(address: str) -> Unavailable:
-    return Unavailable(
+def _untrusted(address: str) -> Untrusted:
+    return Untrusted(
         f"the certificate of the manager at {address} is not signed by this context's root CA. {_IF_ROTATED}. "
         "Otherwise the connection is being intercepted"
     )

@@ -13,7 +13,7 @@ from pyswarm.contexts import context_store, known_nodes
 from pyswarm.contexts.known_nodes import KnownNodes
 from pyswarm.contexts.ssh import address as ssh_address
 from pyswarm.contexts.ssh.address import Address
-from pyswarm.errors import Invalid, Locked, PyswarmError, Unavailable
+from pyswarm.errors import Invalid, Locked, PermissionDenied, PyswarmError, Unavailable
 from pyswarm.objects import Node
 from pyswarm.plumbing import hostport
 from pyswarm.plumbing.clock import SystemClock
@@ -90,7 +90,7 @@ class Endpoint:
                     await self.learn(client, timeout=LEARN_TIMEOUT)
 
     def _check_expiry(self, warn: Callable[[str], None]) -> None:
-        """Raise Unavailable if the certificate has expired, because the managers would hang up without saying why."""
+        """Raise PermissionDenied if the certificate has expired: the managers would hang up without saying why."""
         if self._tls is None:
             return
         context, now = (
@@ -101,7 +101,7 @@ class Endpoint:
             return
         text = f"context {context.name!r} {context_expiry.state(context, now)}"
         if now >= context.expires_at:
-            raise Unavailable(
+            raise PermissionDenied(
                 f"{text}: have an administrator run `pyswarm context export`, and import the new file"
             )
         flags = () if pki.identity(self._tls.cert).role == "user" else ("--admin",)

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from pyswarm.api.node_commands import VolumeCopies, WaiveDisk
-from pyswarm.errors import Conflict, Unavailable
+from pyswarm.errors import Conflict
 from pyswarm.objects import Reason, Service
 from pyswarm.plumbing.concurrency import within
 from pyswarm.remote import node_client
@@ -66,7 +66,7 @@ async def start_empty(client: Client, service: Service, waits: Sequence[DiskWait
         await node_client.ask(client, WaiveDisk(disk=wait.disk, paths=wait.paths), node=wait.node_id)
     if not await within(TIMEOUT, _until_lifted(client, service, waits)):
         name = service.spec.name
-        raise Unavailable(t"service {name} still waits for its disk: `pyswarm why {name}` shows its state")
+        raise Conflict(t"service {name} still waits for its disk: `pyswarm why {name}` shows its state")
 
 
 async def _give_up_volumes(client: Client, wait: DiskWait) -> None:

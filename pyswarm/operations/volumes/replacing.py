@@ -371,7 +371,7 @@ class _Replacement:
                 deadline = clock.monotonic() + STUCK_TIMEOUT
                 self._on_event(Notice(problem))
             elif problem and deadline is not None and clock.monotonic() > deadline:
-                raise Unavailable(problem)
+                raise Conflict(problem)
 
 
 async def _find_way_back(client: Client, places: Sequence[ReplacedData], fallback: str) -> str:

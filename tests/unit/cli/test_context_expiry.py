@@ -7,7 +7,7 @@ import pytest
 from manager.users import contexts
 from pyswarm.contexts import context_store
 from pyswarm.contexts.endpoint import Endpoint
-from pyswarm.errors import Invalid, PermissionDenied, Unavailable
+from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.transport import pki
 
 DAY = 86_400
@@ -28,7 +28,7 @@ async def test_a_context_warns_and_then_says_that_it_has_expired(tmp_path, monke
     monkeypatch.setenv("PYSWARM_CONFIG", str(tmp_path))
     assert await warnings_on_day(70) == []
     assert "'day88' expires on" in (await warnings_on_day(88))[0]
-    with pytest.raises(Unavailable, match="'day91' expired on"):
+    with pytest.raises(PermissionDenied, match="'day91' expired on"):
         await warnings_on_day(91)
 
 

@@ -8,7 +8,7 @@ import pytest
 
 from cli.app import App
 from pyswarm.contexts import context_store
-from pyswarm.errors import Unavailable
+from pyswarm.errors import Untrusted
 from pyswarm.transport import pki
 
 NOW = time.time()
@@ -39,7 +39,7 @@ async def test_the_error_names_the_certificate_while_another_manager_is_off(
                 "prod", f"tcp://127.0.0.1:{port},127.0.0.1:{closed.getsockname()[1]}"
             )
             context_store.create(context_store.Stored(context, OLD.cert, user.cert, user.key))
-            with pytest.raises(Unavailable, match=f"{port} .*{message}.*context export"):
+            with pytest.raises(Untrusted, match=f"{port} .*{message}.*context export"):
                 await App(context="prod")._with_client(lambda client: client.nodes())
     finally:
         await server.stop(None)

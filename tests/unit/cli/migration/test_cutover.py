@@ -6,6 +6,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
+from cli.output.errors import describe_failure
 from deployer.migration import cutover
 from pyswarm.errors import Unavailable
 from pyswarm.objects import Task, TaskState, TaskStatus
@@ -22,3 +23,9 @@ async def test_an_unhealthy_container_fails_the_wait(monkeypatch):
     migration._record = SimpleNamespace(group=[])
     with pytest.raises(Unavailable, match="shop_web fails its health check"):
         await migration._wait_until_healthy(None)
+
+
+async def test_a_failed_migration_is_not_one_to_try_again():
+    migration = SimpleNamespace(_names="shop", _report=print, revert=AsyncMock())
+    error = await cutover.Cutover._revert_after_failure(migration, Unavailable("web fails its health check"))
+    assert describe_failure(error).outcome == "failed"
