@@ -10,7 +10,7 @@ from pyswarm.api import DeployRequest, DeployResponse
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.identity.stack_names import stack_filter
 from pyswarm.images.references import tagged
-from pyswarm.objects import Checkpoint, Config, Network, Secret, Service, Volume
+from pyswarm.objects import Checkpoint, Config, Network, Reason, Secret, Service, Volume
 from pyswarm.rules.databases.dump_setting import keep_dumps
 from pyswarm.specs import ServiceSpec, with_container
 from pyswarm.status.risks import name_refusing, select_questions
@@ -20,11 +20,9 @@ lazy from compose.plan import (
     plan_stack,
     presume_versions,
     versions_in,
-    with_builds,
-    with_hidden_changes,
     with_pauses,
-    with_retries,
     with_unknown,
+    with_updates,
     without_needed_secrets,
 )
 lazy from compose.withheld import as_withheld, take_hidden
@@ -133,6 +131,7 @@ class Planned:
     refusing_risks: tuple[str, ...] = ()
     """The names of the risks that the deploy would have to accept."""
     checkpoint: Checkpoint | None = None
+    risks: tuple[Reason, ...] = ()
 
 
 Planner = Callable[[StackSpecs, "StackState", bool, "Versions"], Awaitable["StackPlan"]]
@@ -185,16 +184,25 @@ async def planned(
     plan = await planner(*given) if planner else plan_stack(*given, reveal=reveal)
     if not refused:
         plan = without_needed_secrets(plan, {each.name for each in answer.actions if each.action == "remove"})
+    reasons = {
+        ("service", name): "its build's sources have changed, or cannot be compared" for name in rebuilt
+    }
     if comparable:  # a deployer reads no values, but the leader has compared them
-        plan = with_hidden_changes(plan, {each.name for each in answer.actions if each.action == "update"})
-    retried = {name for name, each in services.items() if each.retry}
-    migrating = {name for name, each in services.items() if each.migrates}
-    plan = with_builds(with_unknown(plan, unknown), rebuilt)
-    plan = with_retries(plan, migrating, "its pre_deploy command runs on the replaced data")
+        updated = {(each.kind, each.name) for each in answer.actions if each.action == "update"}
+        unseen = updated & {(each.kind, each.name) for each in plan.changes if each.action == "unchanged"}
+        reasons |= dict.fromkeys(unseen, "a hidden value changes")
+    for name, action in services.items():
+        if action.retry:
+            reasons["service", name] = "its failed tasks are retried"
+        elif action.migrates:
+            reasons["service", name] = "its pre_deploy command runs on the replaced data"
+    plan = with_updates(with_unknown(plan, unknown), reasons)
     plan = with_pauses(plan, {name: each.pause for name, each in services.items()})
-    plan = replace(with_retries(plan, retried), dns_records=answer.dns_records)
+    plan = replace(plan, dns_records=answer.dns_records)
     at_risk = tuple(risk.text for risk in select_questions(answer.all_risks))
-    return Planned(plan, warnings, refused, at_risk, name_refusing(answer.all_risks), answer.checkpoint)
+    return Planned(
+        plan, warnings, refused, at_risk, name_refusing(answer.all_risks), answer.checkpoint, answer.all_risks
+    )
 
 
 def _with_kept_protection(specs: StackSpecs, answer: DeployResponse) -> StackSpecs:

@@ -188,32 +188,12 @@ def plan_stack(
     )
 
 
-def with_retries(
-    plan: StackPlan, services: Collection[str], reason: str = "its failed tasks are retried"
-) -> StackPlan:
-    """Return the plan with `services` marked as updated, because a deploy would retry their failed tasks even though
-    their specs are unchanged."""
+def with_updates(plan: StackPlan, reasons: Mapping[tuple[str, str], str]) -> StackPlan:
+    """Return the plan with more objects marked as updated, given the reason by each one's kind and name."""
 
     def marked(change: Change) -> Change:
-        retried = change.kind == "service" and change.name in services
-        return replace(change, action="update", reason=reason) if retried else change
-
-    return _map_changes(plan, marked)
-
-
-def with_builds(plan: StackPlan, services: Collection[str]) -> StackPlan:
-    """Return the plan with `services` marked as updated, because a deploy's builds may give them other images."""
-
-    def marked(change: Change) -> Change:
-        if (
-            change.kind != "service"
-            or change.name not in services
-            or change.action not in ("unchanged", "update")
-        ):
-            return change
-        return replace(
-            change, action="update", reason="its build's sources have changed, or cannot be compared"
-        )
+        reason = change.action in ("unchanged", "update") and reasons.get((change.kind, change.name))
+        return replace(change, action="update", reason=reason) if reason else change
 
     return _map_changes(plan, marked)
 
@@ -223,16 +203,6 @@ def with_unknown(plan: StackPlan, fields: Mapping[tuple[str, str], tuple[str, ..
 
     def marked(change: Change) -> Change:
         return replace(change, unknown=(*change.unknown, *fields.get((change.kind, change.name), ())))
-
-    return _map_changes(plan, marked)
-
-
-def with_hidden_changes(plan: StackPlan, updated: Collection[str]) -> StackPlan:
-    """Return the plan with the objects that the leader would update, although no difference is visible."""
-
-    def marked(change: Change) -> Change:
-        is_hidden = change.action == "unchanged" and change.name in updated
-        return replace(change, action="update", reason="a hidden value changes") if is_hidden else change
 
     return _map_changes(plan, marked)
 

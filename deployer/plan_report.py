@@ -43,4 +43,5 @@ async def plan_report(
         text=text.rstrip("\n"),
         has_changes=not planned.plan.empty,
         refused=bool(planned.refused),
+        risks=planned.risks,
     )

@@ -13,7 +13,7 @@ lazy import json
 import click
 from click.shell_completion import CompletionItem
 
-from cli.app import current_app, reveal_option, warn
+from cli.app import current_app, reveal_option, show_warning, warn
 from cli.completers import complete_stacks
 from cli.compose_files import Sources, environment_options, rendered, show_warnings
 from cli.consent import for_dry_run, risk_options
@@ -25,7 +25,7 @@ from cli.output.results import HAS_CHANGES, Result
 from cli.parsing.parameters import DURATION
 from cli.releases import project
 from cli.releases.earlier_choice import EarlierChoice
-from cli.reply import wants_json
+from cli.reply import current_reply, wants_json
 from deployer.events import Event, Rehearsed
 from pyswarm.api import DeployResponse, PlanReport, Release
 from pyswarm.errors import Invalid, PyswarmError
@@ -472,8 +472,12 @@ async def _plan_from_files(
 
 
 def _conclude_plan(report: PlanReport) -> Result[Planned]:
+    current_reply().risks.extend(report.risks)
     for line in report.notes:
-        warn(line)
+        if line.startswith("warning: "):
+            show_warning(line.removeprefix("warning: "))
+        else:
+            warn(line)
     if not wants_json():
         return Result(text=report.text)
     found = Planned(

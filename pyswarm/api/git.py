@@ -81,7 +81,7 @@ class PlanReport(Message):
     refused: bool = False
     """Whether the managers would refuse the deploy."""
     risks: tuple[Reason, ...] = ()
-    """For a commit: `DeployResponse.all_risks`."""
+    """`DeployResponse.all_risks`."""
     commit: str = ""
     subject: str = ""
     """For a commit: the first line of its message."""

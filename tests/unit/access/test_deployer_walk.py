@@ -77,3 +77,14 @@ async def test_she_deploys_with_stored_variables(valued, tmp_path):
     env = valued._controller.state.view.service_named("shop_new").spec.task.container.env
     assert {"stored", "generated"} <= valued.find_places(" ".join(env))
     assert valued.find_places(deployed.output) <= {"setting"}
+
+
+async def test_her_plan_shows_a_changed_value_only_where_it_is(valued, tmp_path):
+    await valued.restore()
+    file = tmp_path / "compose.yml"
+    for command, value in ("deploy -d", 1), ("stack plan --format json", 2):
+        service = {"image": IMAGE, "environment": [f"A={value}"], "volumes": ["new:/data"]}
+        file.write_text(json.dumps({"services": {"new": service}, "volumes": {"new": {}}}))
+        result = await valued.run("deployer", f"{command} --resolve-image never -p shop {file}")
+    changes = (change for wave in json.loads(result.stdout)["waves"] for change in wave)
+    assert [change["kind"] for change in changes if change["action"] == "update"] == ["service"]
