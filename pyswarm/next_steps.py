@@ -12,9 +12,9 @@ from string import Formatter
 from string.templatelib import Template, convert
 
 _ON_ITS_MACHINE = "init|join|leave|lab|rejoin|restore|setup|start|unlock|swarm unlock|doctor --fix"
-_STEP = rf"`(pyswarm (?!(?:{_ON_ITS_MACHINE})[ `])[^`A-Z]*)`"
-"""A step runs as printed, wherever its reader is. So it has no placeholder, such as NODE, and it does not act on the
-machine where it is typed, since only the sentence around it says which machine is meant."""
+_STEP = rf"`(pyswarm (?!(?:{_ON_ITS_MACHINE})[ `])[^`A-Z|*]*)`"
+"""A step runs as printed, wherever its reader is. So it needs no shell, has no placeholder, such as NODE, and does not
+act on the machine where it is typed, since only the sentence around it says which machine is meant."""
 
 
 class Advice(str):

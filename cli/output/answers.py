@@ -19,6 +19,7 @@ from cli.reply import current_reply
 from pyswarm.errors import PermissionDenied, Unconfirmed, accept_flags
 from pyswarm.next_steps import steps_of
 lazy from cli.output.screen import allows_colour
+lazy from pyswarm.contexts import context_store
 lazy from pyswarm.objects import StackRevision
 lazy from pyswarm.plumbing.message import own_fields
 lazy from pyswarm.plumbing.printable import plain_lines
@@ -135,12 +136,14 @@ def _describe(
         NextStep(command=words, needs_person=is_refused or "--accept" in words)
         for words in _split_steps(ctx, lines)
     ]
-    risks = [
-        Risk(name=risk_name(risk.code), message=risk.text, refuses=is_refusing(risk)) for risk in reply.risks
-    ]
-    for error in errors:
-        if isinstance(error, Unconfirmed):
-            risks += (Risk(name=name, message=text, refuses=True) for name, text in error.risks)
+    refusals = (error for error in errors if isinstance(error, Unconfirmed))
+    risks = [Risk(name=name, message=text, refuses=True) for error in refusals for name, text in error.risks]
+    refused = {risk["name"] for risk in risks}  # a plan may have shown them too
+    risks += (
+        Risk(name=name, message=risk.text, refuses=is_refusing(risk))
+        for risk in reply.risks
+        if (name := risk_name(risk.code)) not in refused
+    )
     answer = Answer(
         outcome=failures[0].outcome if failures else Outcome.SUCCEEDED,
         code=failures[0].code if failures else None,
@@ -170,19 +173,25 @@ def _list_fields(value: Any) -> dict[str, object]:  # Any: a mapping or a datacl
     return {field.name: getattr(value, field.name) for field in own_fields(value)}
 
 
+def _list_target_options(ctx: click.Context, *, for_person: bool = False) -> list[str]:
+    """Return the options that have selected the cluster. A person does not use the caller's certificate."""
+    root, given = ctx.find_root(), click.core.ParameterSource.COMMANDLINE
+    target = {
+        name: root.params[name] for name in ("context", "host") if root.get_parameter_source(name) == given
+    }
+    context = target.get("context") or context_store.DEFAULT
+    if for_person and context != context_store.DEFAULT and context_store.has_certificate(context):
+        del target["context"]
+    return [f"--{name}={value}" for name, value in target.items()]
+
+
 def _split_steps(ctx: click.Context, lines: Iterable[str]) -> list[list[str]]:
     """Return the words of each step, for the cluster that this command has used."""
-    root = ctx.find_root()
-    target = [
-        f"--{name}={root.params[name]}"
-        for name in ("context", "host")
-        if root.get_parameter_source(name) == click.core.ParameterSource.COMMANDLINE
-    ]
     commands: list[list[str]] = []
     for line in (line for line in lines if HIDDEN not in line):
         with suppress(ValueError):  # an argument has a single quotation mark
             program, *words = shlex.split(line)
-            commands.append([program, *target, *words])
+            commands.append([program, *_list_target_options(ctx), *words])
     return commands
 
 
@@ -205,4 +214,10 @@ def _repeat_for_person(ctx: click.Context, error: BaseException) -> list[str]:
     if ("--format", "json") in (pairs := list(pairwise(words))):
         start = pairs.index(("--format", "json"))
         del words[start : start + 2]
-    return ["pyswarm", *invocation.path.split(), *options, *words]
+    return [
+        "pyswarm",
+        *_list_target_options(ctx, for_person=True),
+        *invocation.path.split(),
+        *options,
+        *words,
+    ]

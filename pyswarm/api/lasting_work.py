@@ -113,12 +113,12 @@ def _volume_move(name: str, move: VolumeMove) -> LastingWork:
     match move.operation:
         case Move():
             return LastingWork(
-                f"move of {name}", (f"{follow}. Afterwards, `pyswarm volume move` can move it back")
+                f"move of {name}", follow + ". Afterwards, `pyswarm volume move` can move it back"
             )
         case Restore():
-            return LastingWork(f"restore of {name}", f"{follow}. {content_is_kept}")
+            return LastingWork(f"restore of {name}", advised(t"{follow}. {content_is_kept}"))
         case Copy() | Load():
-            return LastingWork(f"copy to {name}", f"{follow}. {content_is_kept}")
+            return LastingWork(f"copy to {name}", advised(t"{follow}. {content_is_kept}"))
 
 
 def _service_update(service: Service, *, is_rollback: bool) -> LastingWork:

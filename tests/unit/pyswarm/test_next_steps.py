@@ -45,6 +45,7 @@ def test_a_command_is_no_step_if_it_cannot_run_as_printed():
     assert not steps_of(
         advised(t"run `pyswarm volume move data NODE`, or `pyswarm leave --force` on that node")
     )
+    assert not steps_of(advised(t"run `pyswarm database dump a | pyswarm database load b`"))
 
 
 def test_a_step_is_hidden_with_the_name_in_it():

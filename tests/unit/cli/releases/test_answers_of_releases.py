@@ -4,6 +4,10 @@ from types import SimpleNamespace
 
 import pytest
 
+from cli.app import SOCKET_NAME
+from cli.main import cli
+from cli.output.answers import _list_target_options
+from pyswarm.contexts import context_store
 from tests.unit.answers import ask, read_answer, take_step
 from tests.unit.stack_releases import history, running, service, write
 
@@ -50,7 +54,7 @@ def test_a_refusal_names_its_risk_and_the_command_for_a_person(swarm, project, l
     ask(swarm, "deploy")
     (project / "compose.override.yml").write_text("services: {web: {environment: [DEBUG=1]}}")
     answer = ask(swarm, line)
-    ((name, refuses),) = {(risk["name"], risk["refuses"]) for risk in answer["risks"]}
+    ((name, refuses),) = [(risk["name"], risk["refuses"]) for risk in answer["risks"]]
     assert (answer["outcome"], refuses, len(history(swarm))) == ("needs-person", True, 1)
     assert answer["next"][-1] == {
         "command": ["pyswarm", "deploy", "--accept", name, *line.split()[1:]],
@@ -58,6 +62,33 @@ def test_a_refusal_names_its_risk_and_the_command_for_a_person(swarm, project, l
     }
     swarm(*answer["next"][-1]["command"][1:], "-d")
     assert len(history(swarm)) == (1 if "--dry-run" in line else 2)
+
+
+def test_a_plan_has_the_risks_and_warnings_of_its_deploy(shop, project):
+    (project / "compose.override.yml").write_text("services: {web: {environment: [DEBUG=1]}}")
+    plan, refusal = ask(shop, "stack plan"), ask(shop, "deploy")
+    assert [(risk["name"], risk["refuses"]) for risk in plan["risks"]] == [
+        (refusal["risks"][0]["name"], True)
+    ]
+    assert plan["warnings"]
+
+
+def test_the_command_for_a_person_stays_on_the_same_cluster(shop, project):
+    (project / "compose.override.yml").write_text("services: {web: {environment: [DEBUG=1]}}")
+    target = f"--host=unix://{shop.run_dir / SOCKET_NAME}"
+    answer = read_answer("deploy", shop(target, "deploy", "--format=json", code=4))
+    assert answer["next"][-1]["command"][:4] == ["pyswarm", target, "deploy", "--accept"]
+
+
+@pytest.mark.parametrize(("name", "is_kept"), [("staging", True), ("default", True), ("ci", False)])
+def test_a_person_gets_the_context_unless_it_is_a_credential(tmp_path, monkeypatch, name, is_kept):
+    monkeypatch.setenv("PYSWARM_CONFIG", str(tmp_path))
+    for stored, pem in ("staging", b""), ("ci", b"pem"):
+        context_store.create(
+            context_store.Stored(context_store.Context(stored, "ssh://server"), pem, pem, pem)
+        )
+    root = cli.make_context("pyswarm", ["--context", name, "deploy"])
+    assert _list_target_options(root, for_person=True) == [f"--context={name}"] * is_kept
 
 
 def test_an_error_of_the_leader_keeps_its_next_step(shop):
