@@ -349,7 +349,7 @@ def correct_hint(error: PyswarmError) -> None:
 
 def warn_of_ignored(machine: str, flags: Sequence[str]) -> None:
     if flags:
-        warn(f"warning: {machine} is already a node, and keeps its settings: not applying {' '.join(flags)}")
+        show_warning(f"{machine} is already a node, and keeps its settings: not applying {' '.join(flags)}")
 
 
 def warn(text: str | Template) -> None:

@@ -40,7 +40,7 @@ async def reporting_kills(client: Client, stacks: Collection[str]) -> AsyncGener
                     continue
                 if ended_at(task) >= began_at and (kill := describe_kill(task)):
                     reported.add(task.service_id)
-                    show_warning(f"{kill_warning(task.service_name, kill)}")
+                    show_warning(kill_warning(task.service_name, kill))
 
     async with run_concurrently(report()):
         yield

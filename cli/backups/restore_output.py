@@ -124,7 +124,7 @@ def conclude(report: Report) -> Result[RestoredCluster]:
     problems = list_missing(report)
     notes = [join_advice("\n  - ", ["Not restored:", *problems])] if problems else []
     if rehearsal.is_rehearsal(report.cluster):
-        current_reply().warnings.append(f"{rehearsal.WARNING}")
+        current_reply().warnings.append(rehearsal.WARNING)
         notes.append(f"warning: {rehearsal.WARNING}")
     restored = RestoredCluster(
         node_id=local.id,

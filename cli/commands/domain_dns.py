@@ -128,11 +128,8 @@ async def dns(
     if not take_over:
         return await _describe(client, state, paused=paused)
     records: dict[str, Sequence[str]] = {}
-    try:
-        for host in map(canonical_host, take_over):
-            records |= await _take_over(client, host)
-    except Unhealthy as error:
-        return Result(data=TakenOver(records=records), error=error)
+    for host in map(canonical_host, take_over):
+        records |= await _take_over(client, host)
     return Result(data=TakenOver(records=records))
 
 

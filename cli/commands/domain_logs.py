@@ -13,6 +13,7 @@ from cli.app import connected, current_app, show_warning
 from cli.commands.logs import parse_tail
 from cli.output.answers import OwnCommand, emit
 from cli.parsing.domains import address
+from cli.reply import wants_json
 from pyswarm.api.node_commands import ReadAccessLog
 from pyswarm.docker.time_parsing import moment
 from pyswarm.errors import NotFound, PyswarmError
@@ -45,7 +46,6 @@ class Entry(TypedDict):
 @click.command("logs", cls=OwnCommand, events=lambda: Entry)
 @click.argument("names", nargs=-1, metavar="[DOMAIN[/PATH]...]")
 @click.option("-f", "--follow", is_flag=True, help="Follow log output.")
-@click.option("--format", type=click.Choice(("text", "json")), default="text", help="Output format.")
 @click.option(
     "--since",
     default="",
@@ -56,7 +56,7 @@ class Entry(TypedDict):
 @click.option("-n", "--tail", default="all", help="Number of requests to show from the end of the log.")
 @connected
 async def logs(
-    client: Client, names: tuple[str, ...], follow: bool, format: str, since: str, until: str, tail: str
+    client: Client, names: tuple[str, ...], follow: bool, since: str, until: str, tail: str
 ) -> None:
     """Show the requests to some or all domains.
 
@@ -76,7 +76,7 @@ async def logs(
     def show(entry: Entry) -> None:
         if not is_in_range(entry):
             return
-        if format == "json":
+        if wants_json():
             emit([entry])
         else:
             click.echo(_line(entry))

@@ -155,7 +155,7 @@ async def _wait_until_restarted(client: Client, node: Node, old_pids: Mapping[st
             async with asyncio.timeout(POLL_TIMEOUT):
                 serving = (await _settings(client, node, {}))["serving"]
         except Locked as error:  # with autolock, a restarted manager waits for the user
-            show_warning(f"{error}")
+            show_warning(str(error))
             return
         except (PyswarmError, TimeoutError) as error:
             problem = str(error) or "no answer"

@@ -54,7 +54,7 @@ async def create(client: Client, image: str, **options: Any) -> None:
     _warn_of_unlikely_values(service.spec.domains)
     await converge(client, [service.id], options)
     for note in await anonymous_volume_warnings(client, [service.spec.name]):
-        show_warning(f"{note}")
+        show_warning(str(note))
     await show_addresses(client, [service.spec], wait=not options["detach"], write=warn)
 
 

@@ -271,7 +271,7 @@ async def update(client: Client, ref: str, node: str | None, label_add: tuple[st
         else:
             warn(f"{found.spec.name}: {_describe_data(current_app(), found, copy)}")
     for notice in left_data.notices(found, {member.id: member for member in nodes}):
-        show_warning(f"{notice}")
+        show_warning(str(notice))
     click.echo(found.spec.name)
 
 
@@ -419,7 +419,7 @@ async def backups(
     Without VOLUME, list those that the nodes have of any volume, including removed and anonymous ones."""
     history = await add_backups(client, await fetch_history(client, ref), node=node, all_stacks=all_stacks)
     if history.warning:
-        show_warning(f"{history.warning}")
+        show_warning(history.warning)
 
     def notes(point: VolumePoint) -> Iterator[str]:
         if point.is_latest:

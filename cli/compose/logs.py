@@ -79,7 +79,7 @@ class Printer:
             texts = label_lines(part, label, timestamps=self._timestamps, label_first=True)
             print_lines(part, texts, split_streams=self._split_streams)
         elif part.warning:
-            show_warning(f"{part.warning}")
+            show_warning(part.warning)
 
 
 class LogFollower:
