@@ -10,6 +10,7 @@ from pyswarm.api import DeployRequest, DeployResponse
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.identity.stack_names import stack_filter
 from pyswarm.images.references import tagged
+from pyswarm.next_steps import advised, join_advice
 from pyswarm.objects import Checkpoint, Config, Network, Reason, Secret, Service, Volume
 from pyswarm.rules.databases.dump_setting import keep_dumps
 from pyswarm.specs import ServiceSpec, with_container
@@ -75,7 +76,9 @@ async def check(managers: Managers, request: DeployRequest, volumes: Sequence[st
     the dry run, or raises Invalid with all problems."""
     existing = {each.spec.name for each in await managers.volumes()} if volumes else set[str]()
     problems = [
-        f"volume {name} is external and does not exist: create it with `pyswarm volume create {name}`"
+        advised(
+            t"volume {name} is external and does not exist: create it with `pyswarm volume create {name}`"
+        )
         for name in volumes
         if name not in existing
     ]
@@ -88,9 +91,9 @@ async def check(managers: Managers, request: DeployRequest, volumes: Sequence[st
     try:
         answer = await managers.deploy(trial)
     except Invalid as error:
-        raise Invalid("\n".join((str(error), *problems))) from None
+        raise Invalid(join_advice("\n", (advised(t"{error}"), *problems))) from None
     if problems:
-        raise Invalid(f"stack {request.stack}: " + "\n".join(problems))
+        raise Invalid(f"stack {request.stack}: " + join_advice("\n", problems))
     return answer
 
 

@@ -301,7 +301,11 @@ def _scale(text: str) -> tuple[str, int]:
     return name, int(count)
 
 
-@service.command()
+class Scaled(TypedDict):
+    replicas: Mapping[str, int]
+
+
+@service.command(cls=OwnCommand)
 @name_argument(
     "scales",
     SERVICE,
@@ -315,7 +319,7 @@ def _scale(text: str) -> tuple[str, int]:
 @risk_options
 @frees_space
 @connected
-async def scale(client: Client, scales: tuple[str, ...], **options: Any) -> None:
+async def scale(client: Client, scales: tuple[str, ...], **options: Any) -> Result[Scaled]:
     """Scale one or multiple replicated services."""
     wanted = dict(map(_scale, scales))
     failures = inspection.Failures()
@@ -337,6 +341,7 @@ async def scale(client: Client, scales: tuple[str, ...], **options: Any) -> None
     if changed:
         await converge(client, changed, options)
     failures.finish()
+    return Result(data=Scaled(replicas=wanted))
 
 
 def note_scaling(scaled: Service, options: Mapping[str, Any]) -> None:

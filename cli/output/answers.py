@@ -2,7 +2,7 @@
 
 import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from contextlib import nullcontext, redirect_stdout, suppress
+from contextlib import nullcontext, redirect_stdout
 from itertools import pairwise
 from typing import Any, cast
 lazy import json
@@ -16,22 +16,20 @@ from cli.lazy import GoCommand, find_invocation
 from cli.output.errors import EXIT_CODES, Failure, Outcome, describe_failure, error_line, flatten
 from cli.output.results import Answer, FailedRelease, NextStep, Result, Risk
 from cli.reply import current_reply
-from pyswarm.errors import PermissionDenied, Unconfirmed, accept_flags
+from pyswarm.errors import Unconfirmed
 from pyswarm.next_steps import steps_of
+lazy from cli.output.next_commands import list_steps, repeat_for_person
 lazy from cli.output.screen import allows_colour
-lazy from pyswarm.contexts import context_store
 lazy from pyswarm.objects import StackRevision
 lazy from pyswarm.plumbing.message import own_fields
 lazy from pyswarm.plumbing.printable import plain_lines
-lazy from pyswarm.plumbing.url_passwords import mask_passwords
 lazy from pyswarm.remote.wait import NotConverged
 lazy from pyswarm.rules.stacks.failed_releases import failure_text
-lazy from pyswarm.status.phrases import HIDDEN
 lazy from pyswarm.status.risks import is_refusing, risk_name
 lazy from pyswarm.status.wording import advised_text
 
 _DOCKER_NAMES = frozenset(
-    {"stack rm", "service logs", "container logs"}
+    {"stack rm", "service scale", "service logs", "container logs"}
     | {f"swarm {verb}" for verb in ("init", "join", "join-token", "leave", "ca", "unlock", "unlock-key")}
 )
 """Under these names, an `OwnCommand` keeps Docker's exit codes, unless it is asked for JSON."""
@@ -82,7 +80,11 @@ def emit(events: Iterable[Mapping[str, object]]) -> None:
 def report(ctx: click.Context, error: BaseException, note: str = "") -> int:
     """Report the error or the interrupt that has ended a command, and return the exit code. `ctx` is the root's."""
     reply, invocation = current_reply(), find_invocation(ctx)
-    if invocation.params is None and isinstance(invocation.command, OwnCommand | click.Group):
+    has_dockers_format = not isinstance(invocation.command, OwnCommand) and any(
+        "--format" in param.opts for param in invocation.command.params
+    )
+    is_unparsed = isinstance(invocation.command, OwnCommand) or isinstance(error, click.UsageError)
+    if is_unparsed and invocation.params is None and not has_dockers_format:
         words = invocation.args  # they could not be parsed
         if "--format=json" in words or ("--format", "json") in pairwise(words):
             reply.json_output = sys.stdout
@@ -95,7 +97,9 @@ def _show(ctx: click.Context, result: Result[object], raised: BaseException | No
     reply, invocation = current_reply(), find_invocation(ctx)
     errors = flatten(error) if (error := raised or result.error) else []
     failures = [describe_failure(error) for error in errors]
-    repeated = _repeat_for_person(ctx, errors[0]) if errors else []
+    command, repeated = invocation.command, list[str]()
+    if errors and isinstance(command, OwnCommand):
+        repeated = repeat_for_person(ctx, invocation, command.takes_values, errors[0])
     if reply.json_output:
         document = _describe(ctx, result, errors, failures, repeated)
         click.echo(json.dumps(document, default=_list_fields), reply.json_output)
@@ -114,7 +118,7 @@ def _show(ctx: click.Context, result: Result[object], raised: BaseException | No
         warn(f"A person who is allowed to can run `{shlex.join(repeated)}`")
     if not failures:
         return result.exit_code
-    has_own_codes = isinstance(invocation.command, OwnCommand) and invocation.path not in _DOCKER_NAMES
+    has_own_codes = isinstance(command, OwnCommand) and invocation.path not in _DOCKER_NAMES
     if has_own_codes or reply.json_output or failures[0].outcome in (Outcome.USAGE, Outcome.INTERRUPTED):
         return result.exit_code or EXIT_CODES[failures[0].outcome]
     return 1
@@ -131,11 +135,7 @@ def _describe(
     sentences = (result.message, *(failure.message for failure in failures), *result.notes)
     risk_texts = map(advised_text, reply.risks)
     lines = steps_of(*errors, result.message, *result.notes, *result.advice, reply, *risk_texts)
-    is_refused = any(failure.outcome == Outcome.NEEDS_PERSON for failure in failures)
-    steps = [
-        NextStep(command=words, needs_person=is_refused or "--accept" in words)
-        for words in _split_steps(ctx, lines)
-    ]
+    steps = list(list_steps(ctx, lines))
     refusals = (error for error in errors if isinstance(error, Unconfirmed))
     risks = [Risk(name=name, message=text, refuses=True) for error in refusals for name, text in error.risks]
     refused = {risk["name"] for risk in risks}  # a plan may have shown them too
@@ -171,53 +171,3 @@ def _list_fields(value: Any) -> dict[str, object]:  # Any: a mapping or a datacl
     if isinstance(value, Mapping):
         return dict(value)
     return {field.name: getattr(value, field.name) for field in own_fields(value)}
-
-
-def _list_target_options(ctx: click.Context, *, for_person: bool = False) -> list[str]:
-    """Return the options that have selected the cluster. A person does not use the caller's certificate."""
-    root, given = ctx.find_root(), click.core.ParameterSource.COMMANDLINE
-    target = {
-        name: root.params[name] for name in ("context", "host") if root.get_parameter_source(name) == given
-    }
-    context = target.get("context") or context_store.DEFAULT
-    if for_person and context != context_store.DEFAULT and context_store.has_certificate(context):
-        del target["context"]
-    return [f"--{name}={value}" for name, value in target.items()]
-
-
-def _split_steps(ctx: click.Context, lines: Iterable[str]) -> list[list[str]]:
-    """Return the words of each step, for the cluster that this command has used."""
-    commands: list[list[str]] = []
-    for line in (line for line in lines if HIDDEN not in line):
-        with suppress(ValueError):  # an argument has a single quotation mark
-            program, *words = shlex.split(line)
-            commands.append([program, *_list_target_options(ctx), *words])
-    return commands
-
-
-def _repeat_for_person(ctx: click.Context, error: BaseException) -> list[str]:
-    """Return the command with which a person gets past a refusal, or nothing."""
-    invocation = find_invocation(ctx)
-    command, params = invocation.command, invocation.params
-    if not isinstance(command, OwnCommand) or params is None:
-        return []
-    has_values = any(params.get(name) for name in command.takes_values)
-    if has_values or any(mask_passwords(word) != word for word in invocation.args):
-        return []
-    if isinstance(error, Unconfirmed) and error.names:
-        options = accept_flags(error.names).split()
-    elif type(error) is PermissionDenied:
-        options = []
-    else:
-        return []
-    words = [word for word in invocation.args if word != "--format=json"]
-    if ("--format", "json") in (pairs := list(pairwise(words))):
-        start = pairs.index(("--format", "json"))
-        del words[start : start + 2]
-    return [
-        "pyswarm",
-        *_list_target_options(ctx, for_person=True),
-        *invocation.path.split(),
-        *options,
-        *words,
-    ]

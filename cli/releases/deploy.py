@@ -371,7 +371,7 @@ async def _conclude_accepted(
     if not waited and revision is not None and revision.state == "pre_deploy":
         first = "a checkpoint" if is_at_checkpoint(revision) else "its pre_deploy commands"
         click.echo(f"Revision {revision.number} of {stack.name} starts with {first}")
-    elif not _deploys_changes(response):
+    elif not (_deploys_changes(response) if waited else changes_anything(response.actions)):
         click.echo(f"Stack {stack.name} is up to date")
     specs = stack.specs.services
     if stack.preview:  # its domains are not those in the files

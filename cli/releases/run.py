@@ -74,7 +74,7 @@ class _RunCommand(OwnCommand):
         return []
 
 
-@click.command(cls=_RunCommand, takes_values=["env", "entrypoint", "command"])
+@click.command(cls=_RunCommand, takes_values=["env"])
 @click.option("--entrypoint", help="Override the entrypoint of the image.")
 @click.option("-e", "--env", multiple=True, help="Set environment variables.")
 @click.option("-T", "--no-tty", is_flag=True, help="Do not allocate a terminal.")

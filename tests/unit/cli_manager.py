@@ -281,7 +281,8 @@ def live_manager(run_dir: Path, *objects: Object) -> CliManager:
 def at_terminal(monkeypatch) -> SimpleNamespace:
     """Make commands ask their questions as on a terminal. Returns the fake terminal."""
     terminal = SimpleNamespace(isatty=lambda: True)
-    monkeypatch.setattr("cli.consent.sys", SimpleNamespace(stdin=terminal, stderr=terminal))
+    for module in "cli.consent", "cli.reply":
+        monkeypatch.setattr(f"{module}.sys", SimpleNamespace(stdin=terminal, stderr=terminal))
     return terminal
 
 

@@ -104,7 +104,7 @@ def _describe_way_to_data(view: View, volume: Volume, target: Node | None) -> st
         return advised(t"To move it with its data, run `pyswarm volume move {name} {host}`")
     accept = f" {ACCEPT_LOST_HOME}" if second_writer_warning(volume, view.nodes()) else ""
     if stack := find_logged_stack(volume):
-        return advised(t"To start from its backup and its log, run `pyswarm stack restore{accept} {stack}`")
+        return advised(t"To start from its backup and its log, run `pyswarm stack restore {stack}{accept}`")
     if volume.backups.at:
         return advised(t"To start from its backup, run `pyswarm volume restore --node {host}{accept} {name}`")
     return f"To keep its data, bring back {view.hostname(volume.node_id)} with the disk that has it"

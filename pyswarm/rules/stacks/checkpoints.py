@@ -80,7 +80,7 @@ def data_hint(revision: StackRevision) -> str:
     if revision.checkpoint is None or not revision.checkpoint.at:
         return ""
     command = _command(revision.stack, revision.checkpoint)
-    return f"If it has damaged data, {command} returns code and data to the checkpoint before it."
+    return advised(t"If it has damaged data, {command} returns code and data to the checkpoint before it.")
 
 
 def _command(stack: str, checkpoint: Checkpoint) -> str:

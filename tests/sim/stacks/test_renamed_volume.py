@@ -46,7 +46,7 @@ def rows(terminal: Terminal) -> set:
 
 
 def test_the_old_name_keeps_the_data(terminal: Terminal, rows: set) -> None:
-    first_advice = re.search(r"`(.*?)`", run(terminal, "deploy", 1))[1]
+    first_advice = re.search(r"`(.*?)`", run(terminal, "deploy", 4))[1]
     assert first_advice == "name: app_rows"
     rename(name="app_rows")
     assert "warning" not in run(terminal, "deploy")
@@ -54,7 +54,7 @@ def test_the_old_name_keeps_the_data(terminal: Terminal, rows: set) -> None:
 
 
 def test_the_commands_of_the_refusal_copy_the_data_before_the_deploy(terminal: Terminal, rows: set) -> None:
-    advice = run(terminal, "deploy", 1).partition("To go ahead anyway")[0]
+    advice = run(terminal, "deploy", 4).partition("To go ahead anyway")[0]
     outside, seen_by_migrations = terminal.cluster.outside, []
 
     def note_start(container: Container) -> None:

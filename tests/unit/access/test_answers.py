@@ -32,7 +32,7 @@ DOCKERS = """
     image.save image.tag
     network.create network.inspect network.ls network.prune network.rm
     node.demote node.inspect node.ls node.promote node.ps node.rm node.update
-    service.create service.inspect service.ls service.ps service.rm service.rollback service.scale service.update
+    service.create service.inspect service.ls service.ps service.rm service.rollback service.update
     stack.config stack.ls stack.ps stack.services swarm.update
     system.df system.events system.info system.prune task.exec task.inspect task.ls
     volume.create volume.inspect volume.ls volume.prune volume.rm volume.update

@@ -1,13 +1,17 @@
 """What a program learns from the JSON and the exit code of a release, and that the next steps work as given."""
 
+import json
 from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
+import click
 import pytest
 
 from cli.app import SOCKET_NAME
 from cli.main import cli
-from cli.output.answers import _list_target_options
+from cli.output.next_commands import list_steps
 from pyswarm.contexts import context_store
+from pyswarm.errors import PermissionDenied
 from tests.unit.answers import ask, read_answer, take_step
 from tests.unit.stack_releases import history, running, service, write
 
@@ -88,13 +92,49 @@ def test_a_person_gets_the_context_unless_it_is_a_credential(tmp_path, monkeypat
             context_store.Stored(context_store.Context(stored, "ssh://server"), pem, pem, pem)
         )
     root = cli.make_context("pyswarm", ["--context", name, "deploy"])
-    assert _list_target_options(root, for_person=True) == [f"--context={name}"] * is_kept
+    own, other = (
+        step["command"] for step in list_steps(root, ["pyswarm why shop", "pyswarm volume rm data"])
+    )
+    assert (f"--context={name}" in own, f"--context={name}" in other) == (True, is_kept)
 
 
 def test_an_error_of_the_leader_keeps_its_next_step(shop):
     answer = ask(shop, "stack env unset shop TYPO")
     assert answer["outcome"] == "not-found"
     assert take_step(shop, answer, "stack env ls")["items"] == []
+
+
+def test_only_reading_and_releasing_are_left_to_a_program():
+    free = [
+        "why shop",
+        "stack env ls shop",
+        "service ps web",
+        "stack rollback shop 2",
+        "stack deploy-log shop 2",
+    ]
+    others = [
+        "volume rm data",
+        "stack open shop",
+        "stack rollback --with-data shop",
+        "deploy --accept port-closed",
+    ]
+    with click.Context(cli) as context:
+        context.params = {"context": "", "host": ""}
+        steps = list_steps(context, (f"pyswarm {line}" for line in (*free, *others)))
+        assert [step["needs_person"] for step in steps] == [False] * len(free) + [True] * len(others)
+
+
+def test_a_refused_command_is_repeated_without_its_values(shop, monkeypatch):
+    monkeypatch.setattr(
+        "pyswarm.client.Client.change_variables", AsyncMock(side_effect=PermissionDenied("no"))
+    )
+    (step,) = ask(shop, "stack env set shop TOKEN=hunter2")["next"]
+    assert step == {"command": ["pyswarm", "stack", "env", "set", "shop", "TOKEN"], "needs_person": True}
+
+
+def test_a_command_without_json_says_so_in_json(swarm):
+    answer = json.loads(swarm("exec", "--format", "json", "web", "true", code=2).stdout)
+    assert (answer["outcome"], answer["code"]) == ("usage", "usage")
 
 
 def test_a_plan_tells_whether_there_are_changes(shop, project):

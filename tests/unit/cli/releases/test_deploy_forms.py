@@ -140,7 +140,7 @@ def test_a_viewer_can_plan_although_the_deployed_files_are_hidden(callers, swarm
     become_viewer(callers, swarm)
     assert "nothing to do" in swarm("stack", "plan", str(app)).stdout
     create(app, "services: {web: {image: other}}")
-    assert "operator role" in deploy(swarm, app, code=1).stderr
+    assert "deployer role" in deploy(swarm, app, code=5).stderr
 
 
 @pytest.mark.parametrize(
@@ -180,7 +180,7 @@ def test_an_operator_of_another_stack_is_told_that_he_may_not_deploy(callers, sw
     callers.append(Peer("user", swarm.objects(lambda view: view.cluster.users[0].id)))
     error = deploy(swarm, app, code=1).stderr
     assert "may not deploy stack app" in error and "generate" not in error
-    assert "bob may not" in error.splitlines()[-1]
+    assert "bob may not" in error.splitlines()[-2]
 
 
 def test_a_viewer_learns_which_variables_changed_but_cannot_reveal_them(callers, swarm, project):

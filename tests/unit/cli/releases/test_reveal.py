@@ -63,7 +63,7 @@ def test_reveal_shows_generated_values_too(swarm, project):
         web = service(command=f"run{version} $KEY")
         write(project, {"web": web}, name="shop", **{"x-pyswarm": {"generate": ["KEY"]}})
         swarm("deploy")
-    value = json.loads(swarm("stack", "env", "ls", "shop", "--reveal", "--format", "json").stdout)["Value"]
+    value = swarm("stack", "env", "ls", "shop", "--reveal", "--format", "{{.Value}}").stdout.strip()
     for command in DIFFS:
         assert value not in swarm(*command.split()).output
         assert f"run1 {value}" in swarm(*command.split(), "--reveal").stdout

@@ -230,7 +230,7 @@ def test_a_new_domain_for_the_web_ui_changes_the_cookies_key(manager):
 
 
 def test_a_terminal_asks_for_the_client_secret(manager, provider, monkeypatch):
-    monkeypatch.setattr("cli.commands.sso.sys", SimpleNamespace(stdin=SimpleNamespace(isatty=lambda: True)))
+    monkeypatch.setattr("cli.reply.sys", SimpleNamespace(stdin=SimpleNamespace(isatty=lambda: True)))
     manager("user", "sso", "--off")
     options = ("--issuer", provider.issuer, "--client-id", CLIENT_ID, "--allow-http")
     output = manager("user", "sso", *options, input=f"{CLIENT_SECRET}\n").output

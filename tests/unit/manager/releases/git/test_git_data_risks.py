@@ -66,7 +66,8 @@ def test_a_commit_waits_for_a_user(swarm, repository, project, monkeypatch, befo
         assert warning in text and f"--accept {risk}" in command
 
     terminal = SimpleNamespace(isatty=lambda: True)
-    monkeypatch.setattr("cli.consent.sys", SimpleNamespace(stdin=terminal, stderr=terminal))
+    for module in "cli.consent", "cli.reply":
+        monkeypatch.setattr(f"{module}.sys", SimpleNamespace(stdin=terminal, stderr=terminal))
     assert warning in swarm("stack", "git", "deploy", "shop", code=130).stderr
     assert specs(swarm) == running
     terminal.isatty = lambda: False
