@@ -30,7 +30,7 @@ ALIASES: Mapping[str, str] = {"list": "ls", "remove": "rm"}
 _GLOBAL_PROJECT = "pyswarm.project.global"
 """Key in click's `Context.meta`: the value of `pyswarm -p`, until a command has taken it."""
 _BOOLEANS = {"true": True, "t": True, "1": True, "false": False, "f": False, "0": False}
-_INVOCATION = "pyswarm.invocation"
+_INVOCATION = "invocation"
 
 
 @dataclass(slots=True)

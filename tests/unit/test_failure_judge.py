@@ -166,9 +166,8 @@ def test_status_is_read_between_its_warnings():
         Problem(kind="node", about="server1", level="healthy", cause="Drained."),
         Problem(kind="node", about="server2", level="unhealthy", cause="Down."),
     )
-    overview = json.dumps(
-        asdict(Overview(level="unhealthy", stacks=(), services=(), problems=problems)), indent=2
-    )
+    found = Overview(level="unhealthy", stacks=(), services=(), problems=problems)
+    overview = json.dumps({"outcome": "succeeded", **asdict(found)})
     assert parse_findings(0, f"note: one\n{overview}\nwarning: two\n") == [Finding(None, "server2", "Down.")]
     assert parse_findings(1, "error: no\nmanager\n") == [Finding(None, "status fails", "error: no manager")]
 

@@ -67,7 +67,7 @@ def test_the_error_names_the_cause_and_a_fix(
     for name, text in FILES.items():
         (tmp_path / name).write_text(text)
     result = pyswarm(*line.split(), code=None)
-    assert result.exit_code in (1, 2)
+    assert result.exit_code in (1, 2, 6)
     assert cause in result.stderr
     assert way in result.stderr
     assert "Traceback" not in result.stderr

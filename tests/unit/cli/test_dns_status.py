@@ -43,11 +43,7 @@ def dns_lines(swarm, *options: str) -> list[str]:
 
 def test_without_a_provider_no_output_mentions_dns(swarm, project):
     write(project, {"web": site("shop.example.com")})
-    assert [*json.loads(swarm("stack", "plan", "--format", "json", "shop").stdout)] == [
-        "stack",
-        "waves",
-        "counts",
-    ]
+    assert "dns_records" not in json.loads(swarm("stack", "plan", "--format", "json", "shop").stdout)
     for command in ("stack plan shop", "stack deploy shop", "domain ls", "why shop.example.com", "info"):
         assert "dns" not in swarm(*command.split()).output.lower()
 

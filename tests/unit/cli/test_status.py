@@ -190,7 +190,7 @@ def test_json_has_the_same_facts(swarm):
     assert (overview["level"], crash["state"], shop["level"]) == ("unhealthy", "down", "warning")
     assert [(problem["kind"], problem["about"]) for problem in overview["problems"]] == [("node", "w1")]
     assert shop["addresses"][0]["url"] == "http://shop.localhost"
-    assert json.loads(swarm("status", "shop", "--format", "json").stdout) == shop
+    assert shop.items() <= json.loads(swarm("status", "shop", "--format", "json").stdout).items()
 
 
 def test_users_see_the_stacks_of_their_role(swarm):

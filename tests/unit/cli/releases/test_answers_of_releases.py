@@ -1,7 +1,6 @@
 """What a program learns from the JSON and the exit code of a release, and that the next steps work as given."""
 
 import json
-from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
 import click
@@ -13,6 +12,7 @@ from cli.output.next_commands import list_steps
 from pyswarm.contexts import context_store
 from pyswarm.errors import PermissionDenied
 from tests.unit.answers import ask, read_answer, take_step
+from tests.unit.cli_manager import at_terminal
 from tests.unit.stack_releases import history, running, service, write
 
 
@@ -153,9 +153,7 @@ def test_dockers_commands_keep_dockers_exit_code(swarm):
 
 
 def test_json_asks_no_question_even_at_a_terminal(shop, project, monkeypatch):
-    terminal = SimpleNamespace(isatty=lambda: True)
-    for module in "cli.reply", "cli.consent":
-        monkeypatch.setattr(f"{module}.sys", SimpleNamespace(stdin=terminal, stderr=terminal))
+    at_terminal(monkeypatch)
     (project / "compose.override.yml").write_text("services: {web: {environment: [DEBUG=1]}}")
     assert "Cancel" in shop("deploy", input="n\n", code=130).stderr
     assert ask(shop, "deploy")["outcome"] == "needs-person"

@@ -50,7 +50,7 @@ def test_redeploys_and_rollbacks_work_and_an_export_asks_for_the_value(swarm, pr
     for version, token in ((1, "sesame-1"), (1, "sesame-2"), (2, "sesame-2")):
         write_project(project, f"TOKEN={token}\n", version=version)
         swarm(*DEPLOY)
-    assert len(swarm("stack", "history", "shop", "--format", "json").stdout.splitlines()) == 2
+    assert len(swarm("stack", "history", "shop", "--quiet").stdout.splitlines()) == 2
     swarm("stack", "rollback", "-d", "shop", "1")
 
     export = tmp_path / "export"

@@ -9,6 +9,7 @@ from unittest import mock
 import pytest
 
 from cli.machine import tunnels
+from cli.output.results import Unhealthy
 from cli.ssh import provisioning
 from manager.dispatcher import clones, peer_feed
 from manager.networks.data_path import encryption_switch, steps
@@ -24,7 +25,7 @@ from pyswarm.api import (
     PathsRequest,
 )
 from pyswarm.client import Client
-from pyswarm.errors import Conflict, Contested, Invalid, Unavailable
+from pyswarm.errors import Conflict, Contested, Invalid
 from pyswarm.objects import (
     AllocatedPool,
     Cluster,
@@ -284,7 +285,7 @@ async def test_node_add_fails_for_a_node_without_a_working_tunnel(tmp_path, monk
     monkeypatch.setattr(tunnels, "CONNECT_SECONDS", 0)
     with upgraded_cluster(tmp_path, "always", wireguard_key="") as pyswarm:
         async with Client.local(pyswarm.run_dir / "pyswarm.sock") as client:
-            with pytest.raises(Unavailable, match=r"two joined, but .* --data-path-encryption off"):
+            with pytest.raises(Unhealthy, match=r"two joined, but .* --data-path-encryption off"):
                 await provisioning._check_paths(client, {"n2"})
 
 
