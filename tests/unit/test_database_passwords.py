@@ -49,11 +49,11 @@ def test_another_password_needs_one_acceptance(swarm, project, monkeypatch, orig
     choose(OLD)
     deploy_db(swarm, project, settings)
     choose(NEW)
-    refusal = swarm("deploy", code=1).stderr
+    refusal = swarm("deploy", code=4).stderr
     assert REFUSED in refusal and OLD not in refusal and NEW not in refusal
     swarm("deploy", *ACCEPT)
     swarm("deploy")
-    assert REFUSED in swarm("stack", "rollback", "shop", code=1).stderr
+    assert REFUSED in swarm("stack", "rollback", "shop", code=4).stderr
 
 
 @pytest.mark.parametrize(
@@ -74,7 +74,7 @@ def test_only_the_variables_of_an_initialised_server_count(swarm, project, engin
 def test_the_same_password_may_move_into_a_secret_but_not_be_empty(swarm, project):
     deploy_db(swarm, project, literal(OLD))
     write_db(project, literal(""))
-    assert REFUSED in swarm("deploy", code=1).stderr
+    assert REFUSED in swarm("deploy", code=4).stderr
     write_db(project, FROM_SECRET)
     (project / "key.txt").write_text(f"{OLD}\n")
     swarm("deploy")
@@ -101,9 +101,9 @@ def test_a_running_server_is_known_by_its_image(swarm, project):
 def test_a_renamed_or_recreated_server_is_compared_with_the_last(swarm, project):
     deploy_db(swarm, project, literal(OLD))
     write_db(project, literal(NEW), "sql")
-    assert REFUSED in swarm("deploy", "--prune", code=1).stderr
+    assert REFUSED in swarm("deploy", "--prune", code=4).stderr
     swarm("service", "rm", "shop_db")
-    assert REFUSED in swarm("deploy", code=1).stderr
+    assert REFUSED in swarm("deploy", code=4).stderr
     write_db(project, literal(OLD), "sql")
     swarm("deploy")
 

@@ -52,7 +52,7 @@ def test_commands_that_publish_a_database_are_refused(tmp_path):
         )
         assert (
             "(MySQL)"
-            in swarm("stack", "deploy", "-d", "--resolve-image=never", "-c", str(file), "s", code=1).stderr
+            in swarm("stack", "deploy", "-d", "--resolve-image=never", "-c", str(file), "s", code=4).stderr
         )
         file.write_text("services: {db: {image: mongo, ports: ['27017:27017']}}")
         assert "(MongoDB)" in swarm("compose", "-f", str(file), "-p", "c", "--dry-run", "up", "-d").stderr

@@ -65,7 +65,7 @@ def test_connecting_shows_the_result_for_the_existing_domains(swarm, project):
     )
     assert FOREIGN in swarm.provider.records
 
-    assert "shop.example.com" in swarm("domain", "dns", "--take-over", "shoq.example.com", code=1).stderr
+    assert "shop.example.com" in swarm("domain", "dns", "--take-over", "shoq.example.com", code=6).stderr
     taken = swarm("domain", "dns", "--take-over", "Shop.Example.com")
     assert taken.stdout == f"shop.example.com points at {', '.join(ADDRESSES)}\n"
     assert FOREIGN not in swarm.provider.records

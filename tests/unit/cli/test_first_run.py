@@ -18,7 +18,7 @@ def advised(result):
     "words", ["app generate", "app -- generate", "shop app generate", "-p shop app -- generate"]
 )
 def test_before_the_first_deploy_the_error_gives_two_commands(swarm, words):
-    assert advised(swarm("stack", "run", "-e", "NAME=a b", *words.split(), code=1)) == [
+    assert advised(swarm("stack", "run", "-e", "NAME=a b", *words.split(), code=6)) == [
         "pyswarm compose -p shop run --rm -e 'NAME=a b' app generate",
         "pyswarm deploy -p shop",
     ]
@@ -27,7 +27,7 @@ def test_before_the_first_deploy_the_error_gives_two_commands(swarm, words):
 def test_a_project_with_stored_variables_is_deployed_first(swarm, project):
     write(project, {"app": service(environment=["KEY=${KEY:?}"])}, name="shop")
     swarm("stack", "env", "set", "shop", "KEY=value")
-    assert advised(swarm("stack", "run", "app", "generate", code=1)) == [
+    assert advised(swarm("stack", "run", "app", "generate", code=6)) == [
         "pyswarm deploy -p shop --detach",
         "pyswarm stack run -p shop app -- generate",
     ]
@@ -35,7 +35,7 @@ def test_a_project_with_stored_variables_is_deployed_first(swarm, project):
 
 def test_another_stack_or_service_gets_no_such_advice(swarm):
     for words in ("blog app ls", "shop typo ls"):
-        assert "no such stack" in swarm("stack", "run", *words.split(), code=1).stderr.lower()
+        assert "no such stack" in swarm("stack", "run", *words.split(), code=6).stderr.lower()
 
 
 def test_cp_names_a_one_off_command(swarm):

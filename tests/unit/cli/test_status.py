@@ -174,7 +174,7 @@ def test_the_cluster_fits_one_screen(swarm):
 def test_one_stack(swarm):
     for command in (("status", "shop"), ("status", "-p", "shop"), ("stack", "status", "shop")):
         assert swarm(*command).stdout == SHOP
-    assert "No such stack: shpo (did you mean shop?)" in swarm("status", "shpo", code=1).stderr
+    assert "No such stack: shpo (did you mean shop?)" in swarm("status", "shpo", code=6).stderr
 
 
 def test_urls_move_below_their_row_instead_of_being_cut(swarm, monkeypatch):
@@ -201,7 +201,7 @@ def test_users_see_the_stacks_of_their_role(swarm):
     for command in (("status",), ("stack", "ls"), ("stack", "services", "shop")):
         shown = swarm(*command).stdout
         assert "shop.localhost" in shown and "crash" not in shown and "cache" not in shown
-    assert "No such stack: crash" in swarm("status", "crash", code=1).stderr
+    assert "No such stack: crash" in swarm("status", "crash", code=6).stderr
 
 
 def test_lists_end_with_new_columns_that_formats_do_not_have(swarm):

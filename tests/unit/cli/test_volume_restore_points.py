@@ -76,7 +76,7 @@ def test_a_removed_volume_is_created_again_as_it_was(swarm):
     stage(swarm, ROWS, backups=[backup("a", 10, "old")])
     point = remove(swarm)
     assert swarm("volume", "backups", "-q", "rows").stdout.split() == [point.id[:8], "a" * 8]
-    swarm("volume", "restore", "--snapshot", "typo", "rows", code=1)
+    swarm("volume", "restore", "--snapshot", "typo", "rows", code=6)
     assert rows(swarm) is None
     swarm("volume", "restore", "-d", "rows")
     again = rows(swarm)

@@ -17,7 +17,7 @@ def test_every_report_names_the_volume_of_a_renamed_directory(swarm, project):
     accept = ("--accept", "data-left-in-volume")
     deploy(swarm, project, "./data:/db")
     assert remedy in deploy(swarm, project, "./pg:/db", "--dry-run", *accept)
-    assert "data-left-in-volume: " in deploy(swarm, project, "./pg:/db", code=1)
+    assert "data-left-in-volume: " in deploy(swarm, project, "./pg:/db", code=4)
     output = deploy(swarm, project, "./pg:/db", *accept)
     assert output.count(remedy) == 1 and remedy in output.splitlines()[-1]
     assert remedy in " ".join(swarm("why", "shop_db").stdout.split())

@@ -40,7 +40,7 @@ def test_a_timeout_ends_the_wait_for_a_migration_but_not_the_migration(swarm, pr
     assert "Cancelled revision 1 of shop; no service was changed" in swarm("stack", "cancel", "shop").stdout
     prints(swarm)
     assert "waiting for a lock" in swarm("stack", "deploy-log", "shop").stdout
-    assert "no release in progress" in swarm("stack", "cancel", "shop", code=1).stderr
+    assert "no release in progress" in swarm("stack", "cancel", "shop", code=6).stderr
 
 
 def test_a_cancelled_rollout_is_undone(swarm, project):
@@ -89,7 +89,7 @@ def test_the_log_keeps_each_phase_whole_and_apart(swarm, project):
     assert migration.splitlines() == ["pre_deploy of shop_web", *(f"line {n}" for n in range(100))]
     listing = call(swarm, swarm.control.revisions(RevisionsRequest(stack="shop"), Peer("admin")))
     assert history(swarm)[0].log and not listing.revisions[0].log
-    assert "has no revision 2" in swarm("stack", "deploy-log", "shop", "2", code=1).stderr
+    assert "has no revision 2" in swarm("stack", "deploy-log", "shop", "2", code=6).stderr
 
 
 def test_a_long_log_keeps_both_ends(swarm, project):

@@ -88,7 +88,7 @@ def test_a_change_of_the_cluster_does_not_shorten_a_volumes_retention_unasked(sw
     change(swarm, Volume, lambda volume: replace(volume, backups=VolumeBackups(snapshot="1")))
     keep_all = replace(SCHEDULE, keep={})
     change(swarm, Cluster, lambda cluster: replace(cluster, spec=replace(cluster.spec, data_backup=keep_all)))
-    assert "the retention of volume shop_data goes from all" in swarm("backup", "--off", code=1).stderr
+    assert "the retention of volume shop_data goes from all" in swarm("backup", "--off", code=4).stderr
 
 
 @pytest.mark.parametrize(

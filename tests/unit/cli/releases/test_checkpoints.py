@@ -126,7 +126,7 @@ def test_a_migration_without_room_is_refused_before_anything_changes(shop, proje
     refuse(shop, monkeypatch, "uploads", NoSpace("the disk is full"), surveys=True)
     write_shop(project, hooked(2))
     assert f"a deploy needs `--accept {RISK}`" in run(shop, "stack plan")
-    refusal = run(shop, "deploy", 1)
+    refusal = run(shop, "deploy", 4)
     assert refusal.count("no checkpoint can save shop_uploads: the disk is full") == 1
     assert len(history(shop)) == 1 and not copied(shop)
     run(shop, f"deploy --accept {RISK}")
@@ -213,7 +213,7 @@ def test_the_plan_says_that_a_directory_on_shared_storage_gets_none(swarm, proje
     write_shop(project, service(2), postgres(16, f"/srv/db:{DATA}"))
     assert run(swarm, "stack plan").count("/srv/db: no task has found it on a node's own disk") == 1
     write_shop(project, hooked(2), postgres(16, f"/srv/db:{DATA}"))
-    assert RISK in run(swarm, "deploy", 1)
+    assert RISK in run(swarm, "deploy", 4)
 
 
 def find_in_directory(swarm, *, has_content):
@@ -408,5 +408,5 @@ def test_a_bind_is_named_by_its_path(swarm, project):
         assert run(swarm, f"volume inspect --format {{{{.Name}}}} {path}") == "shop_bind-db"
     assert run(swarm, "volume inspect -p blog --format {{.Name}} ./db") == "blog_bind-db"
     assert "use one of the names blog_bind-db, shop_bind-db" in run(swarm, "volume rm ./db", 1)
-    assert "no such bind" in run(swarm, "volume backups ./other", 1)
-    assert "bind-db" in run(swarm, "volume backups db", 1)
+    assert "no such bind" in run(swarm, "volume backups ./other", 6)
+    assert "bind-db" in run(swarm, "volume backups db", 6)

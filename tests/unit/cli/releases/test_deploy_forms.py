@@ -161,7 +161,7 @@ def test_a_viewer_is_not_told_that_a_stored_variable_has_no_value(
     deploy(swarm, app := create(project / "app", text))
     become_viewer(callers, swarm)
     plan = swarm("stack", "plan", str(app), code=0 if can_plan else 1)
-    for result in (deploy(swarm, app, code=1), plan):
+    for result in (deploy(swarm, app, code=5), plan):
         assert "may not deploy stack app" in result.stderr
         assert not re.search("no value|not set|missing|generate|stack env", result.stderr)
     assert ("nothing to do" in plan.stdout) == can_plan
@@ -178,7 +178,7 @@ def test_an_operator_of_another_stack_is_told_that_he_may_not_deploy(callers, sw
     deploy(swarm, app := create(project / "app", text))
     swarm("user", "create", "bob", "--role", "operator=staging", *viewer)
     callers.append(Peer("user", swarm.objects(lambda view: view.cluster.users[0].id)))
-    error = deploy(swarm, app, code=1).stderr
+    error = deploy(swarm, app, code=5).stderr
     assert "may not deploy stack app" in error and "generate" not in error
     assert "bob may not" in error.splitlines()[-2]
 
@@ -192,7 +192,7 @@ def test_a_viewer_learns_which_variables_changed_but_cannot_reveal_them(callers,
     plan = swarm("stack", "plan", str(app))
     assert "nothing to do" in plan.stdout and "does not compare values" in plan.stderr
     for command in (("plan", str(app)), ("diff", "app")):
-        assert "requires the operator role" in swarm("stack", *command, "--reveal", code=1).stderr
+        assert "requires the operator role" in swarm("stack", *command, "--reveal", code=5).stderr
 
 
 @pytest.mark.parametrize(
@@ -235,4 +235,4 @@ def test_a_viewer_compares_no_config_and_exports_no_placeholders(callers, swarm,
     plan, diff = swarm("stack", "plan", str(app)), swarm("stack", "diff", "app", "1", "2")
     assert "COLOUR" not in plan.stdout and "replace" not in plan.stdout
     assert "COLOUR" in diff.stdout and "blue" not in diff.stdout
-    assert "operator role" in swarm("stack", "export", "app", code=1).stderr
+    assert "operator role" in swarm("stack", "export", "app", code=5).stderr

@@ -52,7 +52,7 @@ def test_each_way_to_choose_is_remembered(swarm, project, monkeypatch, arguments
         assert WARNING not in swarm("deploy", *arguments.split()).stderr
     before = specs(swarm)
 
-    assert "--accept other-files-read" in swarm("deploy", "--prune", "--dry-run", code=1).stderr
+    assert "--accept other-files-read" in swarm("deploy", "--prune", "--dry-run", code=4).stderr
     for plan in (["stack", "plan"], ["deploy", "--dry-run", *ACCEPT], ["stack", "plan", "."]):
         shown = swarm(*plan, "--prune").stderr
         assert shown.count(f"stack shop was deployed with {earlier} (revision 1)") == 1
@@ -70,7 +70,7 @@ def test_each_way_to_choose_is_remembered(swarm, project, monkeypatch, arguments
 def test_a_script_accepts_once_and_then_has_the_new_choice(swarm, project):
     swarm("deploy")
     add_override(project)
-    assert swarm("deploy", code=1).stderr.count(WARNING) == 1
+    assert swarm("deploy", code=4).stderr.count(WARNING) == 1
     assert "DEBUG=1" not in env(swarm)
     assert swarm("deploy", *ACCEPT).stderr.count(WARNING) == 1
     assert "DEBUG=1" in env(swarm)
@@ -90,7 +90,7 @@ def test_the_user_can_have_the_defaults(swarm, monkeypatch, arguments, answer):
 def test_stored_variables_replace_a_missing_env_file_once_they_cover_it(swarm, project):
     swarm("deploy", "--env-file", "prod.env")
     (project / "prod.env").unlink()
-    assert WARNING in swarm("deploy", code=1).stderr
+    assert WARNING in swarm("deploy", code=4).stderr
     swarm("stack", "env", "set", "shop", "MODE=production")
     assert WARNING not in swarm("deploy").stderr
 
@@ -113,7 +113,7 @@ def test_exported_variables_replace_a_missing_env_file(swarm, project, monkeypat
 def test_a_refusal_names_a_new_dotenv(swarm, project):
     swarm("deploy")
     (project / ".env").write_text("MODE=new\n")
-    assert "name that: `--env-file .env`" in swarm("deploy", code=1).stderr
+    assert "name that: `--env-file .env`" in swarm("deploy", code=4).stderr
     swarm("deploy", "--env-file", ".env")
     assert WARNING not in swarm("deploy").stderr
     assert env(swarm) == {"MODE=new"}

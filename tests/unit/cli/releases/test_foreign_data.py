@@ -40,7 +40,7 @@ def test_a_share_is_refused_until_it_is_accepted_once(swarm, project, first, sec
     write_web(project, first)
     deploy(swarm, "shop")
     write_web(project, second)
-    assert "the data of stack shop" in deploy(swarm, "staging", code=1)
+    assert "the data of stack shop" in deploy(swarm, "staging", code=4)
     assert "staging_web" not in specs(swarm)
     deploy(swarm, "staging", "--accept", RISK)
     for stack, source in (("staging", second), ("shop", first)):

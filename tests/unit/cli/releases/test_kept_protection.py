@@ -86,7 +86,7 @@ def test_point_in_time_recovery_ends_only_by_name_and_with_consent(swarm, projec
     assert deploy(point_in_time="14d")[0] == 14
     days, said = deploy()
     assert days == 14 and "`point_in_time: false`" in said
-    days, said = deploy(point_in_time=False, code=1)
+    days, said = deploy(point_in_time=False, code=4)
     assert days == 14 and "no longer be restored to the second" in said
     assert deploy("--accept", "retention-shortened", point_in_time=False)[0] == 0
 

@@ -45,7 +45,7 @@ def test_the_refusals_advice_starts_afresh(manager, project, removal):
     write_other_app(project, env_file=".env")
     assert "Kept the variables KEY, TOKEN" in removal and "Kept the previews' variables TEST_KEY" in removal
     manager("stack", "env", "set", "shop", "KEY=new")
-    text = manager("deploy", code=1).stderr
+    text = manager("deploy", code=4).stderr
     assert f"{RISK}: this deploy would get TOKEN," in text and OLD not in text
     manager(*shlex.split(re.search("`pyswarm (stack env unset.*?)`", text)[1]))
     manager("deploy")
@@ -65,8 +65,8 @@ def test_one_acceptance_keeps_the_variables_that_a_deploy_uses(manager, project,
     assert environment(manager) == (f"KEY={OLD}",)
     manager("deploy")
     write_other_app(project, env_file=".env")
-    assert "would get TOKEN," in manager("deploy", code=1).stderr
-    assert "stack env unset --previews shop TEST_KEY" in deploy_preview(manager, "a", code=1).stderr
+    assert "would get TOKEN," in manager("deploy", code=4).stderr
+    assert "stack env unset --previews shop TEST_KEY" in deploy_preview(manager, "a", code=4).stderr
 
 
 def test_a_kept_volume_gets_its_generated_password_again(manager, project):
@@ -85,7 +85,7 @@ def test_a_kept_volume_gets_its_generated_password_again(manager, project):
     before = environment(manager)
     manager("stack", "rm", "shop")
     write_database("other")
-    assert "The data in volume shop_data may need the old values" in manager("deploy", code=1).stderr
+    assert "The data in volume shop_data may need the old values" in manager("deploy", code=4).stderr
     write_database("data")
     manager("deploy")
     assert environment(manager) == before
@@ -127,4 +127,4 @@ def test_a_removal_piece_by_piece_counts_but_recreating_a_service_does_not(manag
         manager("service", "rm", "shop_web")
     manager("network", "rm", "shop_default")
     write_other_app(project, environment=["KEY"])
-    assert f"{RISK}: this deploy would get KEY," in manager("deploy", code=1).stderr
+    assert f"{RISK}: this deploy would get KEY," in manager("deploy", code=4).stderr

@@ -93,7 +93,7 @@ def test_bad_input_changes_nothing(swarm, project):
         write_site(project, **settings)
         result = swarm("deploy", code=None)
         assert result.exit_code and error in flat(result.stderr)
-    assert "No such stack" in swarm("stack", "maintenance", "on", code=1).stderr
+    assert "No such stack" in swarm("stack", "maintenance", "on", code=6).stderr
     write(project, {"db": service()}, name="shop")
     swarm("deploy")
     assert "has no domain" in swarm("stack", "maintenance", "on", code=1).stderr

@@ -37,7 +37,7 @@ def manager(tmp_path, project):
 def test_a_deploy_of_productions_build_is_refused(manager, project, reference, attributes):
     store_build(manager, reference, "localhost/other:1")
     write(project, {"web": service(**attributes)}, name="shop", **PREVIEWS)
-    result = deploy_preview(manager, "a", "-d", "--resolve-image", "never", code=1)
+    result = deploy_preview(manager, "a", "-d", "--resolve-image", "never", code=5)
     assert "would use production's build" in result.stderr
 
 

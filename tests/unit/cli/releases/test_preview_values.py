@@ -26,7 +26,7 @@ def write_web(project, web: dict, **top) -> None:
 
 
 def refusal(manager, *more: str) -> str:
-    text = deploy_preview(manager, "a", *more, code=1).stderr
+    text = deploy_preview(manager, "a", *more, code=4).stderr
     assert "preview-gets-values: " in text and REAL not in text
     assert "shop--a_web" not in specs(manager)
     return text

@@ -110,7 +110,7 @@ def test_a_restore_does_not_guess_between_a_removed_stack_and_its_successor(blog
     refusal = run(blog, "stack restore blog", 1)
     assert "the present stack has no backup" in refusal
     command = ["stack", "restore", "blog", *shlex.split(re.search("--at '.*?'", refusal)[0])]
-    assert "variables-inherited" in blog(*command, code=1).stderr
+    assert "variables-inherited" in blog(*command, code=4).stderr
     blog(*command, "--accept", "variables-inherited")
     assert specs(blog)["blog_web"].task.container.image == pinned(2)
 
@@ -121,16 +121,16 @@ def test_the_restore_point_expires(blog):
     assert point.expires_at == pytest.approx(time.time() + 7 * 86_400, abs=60)
     blog._call(lambda tx: tx.put(replace(point, expires_at=tx.now + 0.05)))
     blog.wait_for(lambda view: not list(view.all(DefinitionFile)) or None)
-    assert not blog.objects(needed_images) and "has no backup" in run(blog, "stack restore blog", 1)
+    assert not blog.objects(needed_images) and "has no backup" in run(blog, "stack restore blog", 6)
 
 
 def test_a_volume_that_is_gone_is_named(shop, monkeypatch):
     run(shop, "stack rm shop")
     shop._call(lambda tx: tx.delete(tx.view.by_name(Volume, "shop_data")))
-    assert "the data that shop_data had at the removal is gone" in run(shop, "stack restore shop", 1)
+    assert "the data that shop_data had at the removal is gone" in run(shop, "stack restore shop", 4)
     with monkeypatch.context() as patch:  # as if it had gone after the plan
         patch.setattr(Client, "check_risks", AsyncMock(return_value=()))
-        assert "volume-starts-empty" in run(shop, "stack restore shop", 1)
+        assert "volume-starts-empty" in run(shop, "stack restore shop", 4)
     run(shop, "stack restore shop --accept volume-starts-empty")
 
 
@@ -223,4 +223,4 @@ def test_a_purge_is_final_and_spares_a_running_stack(shop, project):
     shop.wait_for(lambda view: not (view.stack("shop").definitions or list(view.all(DefinitionFile))) or None)
     assert pinned(2) in shop.objects(collect_request).purged
     assert not shop.objects(lambda view: [*view.volumes(), *view.all(StackVariables)])
-    assert "nothing to purge" in run(shop, "volume purge -f --stack shop", 1)
+    assert "nothing to purge" in run(shop, "volume purge -f --stack shop", 6)

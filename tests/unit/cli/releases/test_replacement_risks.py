@@ -101,5 +101,5 @@ def test_a_copy_into_a_volume_does_not_discard_its_services_anonymous_volume(sho
     home = shop.objects(lambda view: view.by_name(Volume, "shop_files").node_id)
     shop("volume", "update", "--node", home, "other")
     command = ("volume", "copy", "-d", "other", "shop_files")
-    assert "database-left-behind: service shop_web" in shop(*command, code=1).stderr
+    assert "database-left-behind: service shop_web" in shop(*command, code=4).stderr
     shop(*command, "--accept", "database-left-behind")

@@ -27,7 +27,7 @@ def deploy_shop(swarm, project, use: dict = USES[0]) -> None:
 @pytest.mark.parametrize("is_shared", [False, True])
 def test_both_advised_commands_work(swarm, project, use, is_shared):
     deploy_shop(swarm, project, use)
-    text = deploy(swarm, "staging", code=1)
+    text = deploy(swarm, "staging", code=4)
     assert "copy-gets-values: stack staging would get KEY from .env" in text and REAL not in text
     assert "staging_web" not in specs(swarm)
     own, shared = re.findall("`pyswarm (stack env set.*?)`", text)
@@ -43,7 +43,7 @@ def test_both_advised_commands_work(swarm, project, use, is_shared):
 def test_it_is_checked_once_and_in_a_copied_directory_too(swarm, project, monkeypatch):
     deploy_shop(swarm, project)
     monkeypatch.chdir(shutil.copytree(project, project.with_name("clone")))
-    deploy(swarm, "staging", code=1)
+    deploy(swarm, "staging", code=4)
     deploy(swarm, "staging", "--accept", "copy-gets-values")
     deploy(swarm, "staging")
 
@@ -51,7 +51,7 @@ def test_it_is_checked_once_and_in_a_copied_directory_too(swarm, project, monkey
 def test_an_env_file_of_its_own_passes(swarm, project):
     deploy_shop(swarm, project, USES[1])
     (project / "staging.env").write_text(f"KEY={REAL}\n")
-    deploy(swarm, "staging", "--env-file", ".env", code=1)
+    deploy(swarm, "staging", "--env-file", ".env", code=4)
     deploy(swarm, "staging", "--env-file", "staging.env")
 
 
@@ -63,7 +63,7 @@ def test_a_removed_stack_gets_only_the_values_that_it_had(swarm, project):
     deploy(swarm, "shop")
     swarm("stack", "rm", "--detach=false", "staging")
     swarm("stack", "env", "unset", "staging", "KEY")
-    assert "copy-gets-values" in deploy(swarm, "staging", code=1)
+    assert "copy-gets-values" in deploy(swarm, "staging", code=4)
 
 
 def test_a_renamed_project_and_an_unrelated_file_pass(swarm, project):

@@ -41,7 +41,7 @@ def test_variables_are_set_hidden_and_removed_and_bad_input_changes_nothing(swar
     swarm("stack", "env", "set", "shop", "--stdin", "C", input="sesame\n")
     for bad in ("1A=1", "=1", "A B=1", "A=\0", "A=\udcff", "NOT_IN_SHELL", "A=" + "x" * 2**18, "--deploy"):
         swarm("stack", "env", "set", "shop", "D=1", bad, code=1)
-    swarm("stack", "env", "unset", "shop", "A", "TYPO", code=1)
+    swarm("stack", "env", "unset", "shop", "A", "TYPO", code=6)
     assert stored(swarm) == ["A=x=y", "B=$2", "C=sesame"]
     assert "sesame" not in swarm("stack", "env", "ls", "shop", "--format", "json").stdout
     swarm("stack", "env", "unset", "shop", "--all")
@@ -258,7 +258,7 @@ def test_named_values_are_passed_on_unseen(swarm, project, monkeypatch, target):
     deploy_with_every_kind_of_value(swarm, project, monkeypatch)
     expected = dict(entry.split("=") for entry in stored(swarm))
     expected |= {"IN_DOTENV": "a p4rt", "IN_SECRET": "s3cret", "IN_ENV_FILE": "f$ile", "IN_SHELL": "sh3ll"}
-    swarm("stack", "env", "set", *target, "--from", "shop", "PART", "TYPO", code=1)
+    swarm("stack", "env", "set", *target, "--from", "shop", "PART", "TYPO", code=6)
     result = swarm("stack", "env", "set", *target, "--from", "shop", *expected)
     assert not any(value in result.stdout + result.stderr for value in expected.values())
     shown = swarm("stack", "env", "ls", *target, "--reveal", "--format", "{{.Name}}={{.Value}}").stdout

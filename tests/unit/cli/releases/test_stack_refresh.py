@@ -82,7 +82,7 @@ def test_volumes_with_other_names_are_matched_by_their_place_and_can_be_left_out
         output = run(swarm, f"stack restore staging --from shop --dry-run {selection}")
         assert "staging_files is replaced by a copy of shop_uploads" in output
         assert "staging_queue stays as it is: it is left out" in output
-    assert "has no volume qeue" in run(swarm, "stack restore staging --from shop --except qeue", 1)
+    assert "has no volume qeue" in run(swarm, "stack restore staging --from shop --except qeue", 6)
 
 
 def test_a_copy_that_does_not_fit_is_refused_before_it_starts(swarm, project, monkeypatch):

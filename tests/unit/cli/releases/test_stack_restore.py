@@ -94,7 +94,7 @@ def test_a_renamed_volume_returns_and_its_successor_stays(shop, project):
 def test_another_writer_of_a_volume_is_a_risk_and_runs_again(shop, project):
     release(shop, project)
     run(shop, f"service create --yes --name resizer --mount src=shop_uploads,dst=/u {pinned(1)}")
-    assert "also changes shop_uploads, which resizer writes to" in run(shop, ROLLBACK, 1)
+    assert "also changes shop_uploads, which resizer writes to" in run(shop, ROLLBACK, 4)
     restore(shop, accept="other-data-restored")
     shop.wait_for(lambda _: sum(task.service_name == "resizer" for task in shop.started) == 2 or None)
 
@@ -104,7 +104,7 @@ def test_a_narrowed_restore_says_what_stays_and_why(shop, project):
     plan = run(shop, "stack restore shop --only uploads --dry-run")
     assert "shop_data stays as it is: you have left it out" in plan and "like the data that it needs" in plan
     assert "has no volume upload, only shop_data, shop_uploads" in run(
-        shop, "stack restore shop --only upload", 1
+        shop, "stack restore shop --only upload", 6
     )
     assert "`pyswarm volume restore --path PATH shop_uploads`" in plan
     restore(shop, "stack restore shop --only uploads", accept="files-older-than-database")

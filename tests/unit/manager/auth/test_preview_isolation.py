@@ -145,7 +145,7 @@ def external(kind: str, name: str, **use) -> dict[str, object]:
 )
 def test_hostile_files_are_refused(manager, project, files, refusal):
     write(project, name="shop", **files)
-    assert refusal in deploy_preview(manager, "a", "-d", code=1).stderr
+    assert refusal in deploy_preview(manager, "a", "-d", code=5).stderr
 
 
 def test_productions_names_become_the_previews_own(manager, project):
@@ -295,7 +295,7 @@ def test_an_administrator_can_allow_an_external_object(manager, project):
     assert "cannot use production's web" in deploy_preview(manager, "a", "-d", code=1).stderr
     manager("preview", "allow", "--revoke", "shop", "network", "shop_default")
     write(project, name="shop", **external("networks", "shop_default", networks=["x"], command="other"))
-    deploy_preview(manager, "a", "-d", code=1)
+    deploy_preview(manager, "a", "-d", code=5)
 
 
 def confine(manager, **options):
