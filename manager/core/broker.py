@@ -186,7 +186,7 @@ class LogBroker:
 
     def not_connected(self, node_id: str) -> Unavailable:
         return Outage(
-            f"node {self.name_of(node_id)} is not connected to the leader: check it with `pyswarm node ls`"
+            t"node {self.name_of(node_id)} is not connected to the leader: check it with `pyswarm node ls`"
         )
 
     async def answer(

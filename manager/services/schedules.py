@@ -24,7 +24,7 @@ def set_paused(tx: Transaction, service: Service, paused: bool) -> Service:
         )
     if job.rehearsed_since and not (paused or job.paused_at):
         raise Conflict(
-            f"job {service.spec.name} is paused while its stack is closed: run `{resume_command(service)}`"
+            t"job {service.spec.name} is paused while its stack is closed: run `{resume_command(service)}`"
         )
     if paused != bool(job.paused_at):
         job = replace(job, paused_at=tx.now if paused else 0.0, scheduled_since=tx.now, missed=None)

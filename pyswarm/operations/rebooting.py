@@ -5,6 +5,7 @@ from collections.abc import Sequence
 
 from pyswarm.api import RebootNodesRequest
 from pyswarm.errors import PyswarmError, Unavailable
+from pyswarm.next_steps import advised, join_advice
 from pyswarm.objects import Node
 from pyswarm.operations.events import ManagersAway, NodeRebooted, NodeRebooting, OnRebootEvent, ignore
 from pyswarm.plumbing.clock import Clock
@@ -70,5 +71,7 @@ def _explain_stop(cluster: Sequence[Node], remaining: Sequence[Node]) -> RebootF
     }
     lines = list(failures.values()) or ["the reboot was cancelled"]
     if left_out := [node.hostname_or_id for node in remaining if node.id not in failures]:
-        lines.append(f"To reboot the remaining nodes, run `pyswarm node reboot {' '.join(left_out)}`")
-    return RebootFailed("\n".join(lines))
+        lines.append(
+            advised(t"To reboot the remaining nodes, run `pyswarm node reboot {' '.join(left_out)}`")
+        )
+    return RebootFailed(join_advice("\n", lines))

@@ -83,9 +83,9 @@ def test_the_same_password_may_move_into_a_secret_but_not_be_empty(swarm, projec
 def test_postgresql_may_do_without_its_password_unless_its_clients_lose_it(swarm, project):
     steps = [
         (literal(OLD), literal(OLD), 0),
-        ({}, {}, 1),
+        ({}, {}, 4),
         ({}, literal(OLD), 0),
-        (literal(NEW), literal(NEW), 1),
+        (literal(NEW), literal(NEW), 4),
     ]
     for db, web, code in steps:
         write(project, {"db": postgres(16, **db), "web": service(**web)}, name="shop", volumes={"data": {}})
@@ -93,7 +93,7 @@ def test_postgresql_may_do_without_its_password_unless_its_clients_lose_it(swarm
 
 
 def test_a_running_server_is_known_by_its_image(swarm, project):
-    for password, code in ((OLD, 0), (NEW, 1)):
+    for password, code in ((OLD, 0), (NEW, 4)):
         write(project, {"db": postgres(16, **literal(password))}, name="shop", volumes={"data": {}})
         swarm("deploy", code=code)
 

@@ -8,6 +8,7 @@ from functools import partial
 from pyswarm.diagnosis.backup_protection import describe_left_out
 from pyswarm.errors import Conflict, NotFound, PyswarmError
 from pyswarm.identity.stack_names import stack_of
+from pyswarm.next_steps import join_advice
 from pyswarm.objects import ImageBackup, Node, NodeState, Volume
 from pyswarm.operations.backups import events
 from pyswarm.operations.backups.directories import announce_new_directories
@@ -49,7 +50,7 @@ class BackupIncomplete(Conflict):
 
 
 def describe_incomplete(failures: Sequence[str]) -> str:
-    return "\n  ".join(["the backup is incomplete:", *failures])
+    return join_advice("\n  ", ["the backup is incomplete:", *failures])
 
 
 async def back_up_volume(

@@ -213,7 +213,7 @@ def test_help_lists_each_command_once(capsys: pytest.CaptureFixture[str]) -> Non
         (["--host", "tcp://10.0.0.1:2378", "service", "ls"], 1, "requires a client certificate"),
         (["--host", "ftp://x", "service", "ls"], 1, "invalid host"),
         (["--host", "unix:///nonexistent", "service", "ls"], 1, "cannot connect to the pyswarm manager"),
-        (["logs", "--tail", "some", "x"], 1, "No such task or service: x"),
+        (["logs", "--tail", "some", "x"], 6, "No such task or service: x"),
     ],
 )
 def test_invalid_commands_print_an_error_without_a_traceback(

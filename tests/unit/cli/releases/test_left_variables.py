@@ -91,7 +91,7 @@ def test_a_kept_volume_gets_its_generated_password_again(manager, project):
     assert environment(manager) == before
 
 
-@pytest.mark.parametrize(("volume", "code"), [("data", 0), ("other", 1)])
+@pytest.mark.parametrize(("volume", "code"), [("data", 0), ("other", 4)])
 def test_only_the_old_volumes_bring_all_old_variables(manager, project, volume, code):
     def deploy(version: int, volume: str, *names: str, code: int = 0) -> None:
         web = service(image=image(f"app{version}"), environment=list(names), volumes=[f"{volume}:/db"])
