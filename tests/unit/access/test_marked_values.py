@@ -134,7 +134,7 @@ WITHOUT_VALUES = """
 """
 """The names of the requests' text fields that hold no value."""
 UNMARKED = {
-    "pyswarm writes it": "Argument.value Part.text Reason.text Release.build_log Release.git_notes "
+    "pyswarm writes it": "Argument.value Part.text Reason.text Reason.next_steps Release.build_log Release.git_notes "
     "Release.git_warnings ServiceSpec.asked Mount.bundle PlanBasis.revision PlanBasis.variables PlanBasis.generations",
     "it only passes through to or from a node": "BundleChunk.data ExecInputMessage.data NodeCommand.data "
     "LogSearch.level LogSearch.pattern",
