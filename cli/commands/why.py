@@ -86,7 +86,8 @@ async def why(client: Client, names: tuple[str, ...]) -> Result[Diagnoses]:
     lines = [line for diagnosis in diagnoses for line in _render(diagnosis)]
     stacks, notes = names or stack_names(cluster), list[str]()
     for name in stacks:
-        notes += (warnings := list_deploy_warnings(name, cluster))
+        warnings = list(list_deploy_warnings(name, cluster))
+        notes += warnings
         lines += deploy_warnings(name, warnings)
     remarks = list(_describe_closed(stacks, cluster))
     for name in names:
