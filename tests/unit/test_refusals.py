@@ -296,7 +296,7 @@ def test_a_commit_is_held_back_until_a_user_accepts_its_risks(git_manager, repos
         assert "is held back" in manager("status").stdout
         assert list_alarms() == [f"shop: commit {source(manager).commit[:7]} is held back"]
 
-        assert command in manager("stack", "git", "deploy", "shop", code=1).stderr
+        assert " ".join(FLAGS) in manager("stack", "git", "deploy", "shop", code=1).stderr
         manager(*command.split()[1:])
         assert_accepted(manager)
         assert not list_alarms()
