@@ -114,10 +114,10 @@ COMMANDS = [
 @pytest.mark.parametrize("command", COMMANDS)
 def test_a_script_goes_ahead_only_with_every_name(shop, risks, command):
     risks += [*REFUSING, *WARNING]
-    refusal = shop(*command, code=1).stderr
+    refusal = shop(*command, code=4).stderr
     assert_refused(shop, refusal)
     assert f"`{' '.join(FLAGS)}`" in refusal
-    assert f"`--accept {NAMES[0]}`" in shop(*command, *FLAGS[2:], code=1).stderr
+    assert f"`--accept {NAMES[0]}`" in shop(*command, *FLAGS[2:], code=4).stderr
     assert image(shop) == pinned(1)
     shop(*command, *FLAGS)
     assert_accepted(shop)
@@ -135,13 +135,13 @@ def test_a_script_is_only_warned_of_the_other_risks(shop, risks, command):
 
 def test_a_risk_without_a_verdict_refuses(shop, risks):
     risks.append("new-risk")
-    assert "new-risk: <" in shop("stack", "deploy", code=1).stderr
+    assert "new-risk: <" in shop("stack", "deploy", code=4).stderr
     assert image(shop) == pinned(1)
 
 
 def test_yes_accepts_everything_and_a_mistyped_name_nothing(shop, risks):
     risks += REFUSING
-    refusal = shop("stack", "deploy", "--accept", "data,*", code=1).stderr
+    refusal = shop("stack", "deploy", "--accept", "data,*", code=4).stderr
     assert "warning: no risk is called 'data'" in refusal
     assert_refused(shop, refusal)
     shop("stack", "deploy", "--yes")
@@ -168,7 +168,7 @@ def test_an_unknown_name_warns_through_every_interface(shop):
 def test_an_acceptance_holds_for_one_change(shop, risks):
     risks += REFUSING
     shop("stack", "deploy", *FLAGS)
-    assert "nothing was changed" in shop("stack", "rollback", "shop", code=1).stderr
+    assert "nothing was changed" in shop("stack", "rollback", "shop", code=4).stderr
     assert image(shop) == pinned(2)
     shop("stack", "rollback", "shop", *FLAGS)
     assert (image(shop), list(history(shop)[-1].accepted_risks)) == (pinned(1), NAMES)
@@ -177,7 +177,7 @@ def test_an_acceptance_holds_for_one_change(shop, risks):
 def test_a_dry_run_ends_as_the_deploy_would(shop, risks):
     risks.append(RiskCode.PORT_CLOSED)
     assert "--accept port-closed" in shop("stack", "plan").stderr
-    shop("stack", "deploy", "--dry-run", code=1)
+    shop("stack", "deploy", "--dry-run", code=4)
     shop("stack", "deploy", "--dry-run", "--accept", "port-closed")
     assert image(shop) == pinned(1)
 
@@ -296,7 +296,7 @@ def test_a_commit_is_held_back_until_a_user_accepts_its_risks(git_manager, repos
         assert "is held back" in manager("status").stdout
         assert list_alarms() == [f"shop: commit {source(manager).commit[:7]} is held back"]
 
-        assert " ".join(FLAGS) in manager("stack", "git", "deploy", "shop", code=1).stderr
+        assert " ".join(FLAGS) in manager("stack", "git", "deploy", "shop", code=4).stderr
         manager(*command.split()[1:])
         assert_accepted(manager)
         assert not list_alarms()

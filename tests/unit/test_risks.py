@@ -368,7 +368,7 @@ async def test_the_only_administrator_is_asked_before_she_gives_up_her_role(tmp_
         for request in (("POST", "/api/users", lowering), ("DELETE", "/api/users/ann")):
             assert (await ui(*request, status=409))["risks"][0]["name"] == "last-admin-leaves"
         command = ("user", "update", "--role", "viewer", "ann")
-        assert "--accept last-admin-leaves" in (await asyncio.to_thread(ui.manager, *command, code=1)).stderr
+        assert "--accept last-admin-leaves" in (await asyncio.to_thread(ui.manager, *command, code=4)).stderr
         await asyncio.to_thread(ui.manager, *command, "--accept", "last-admin-leaves")
 
 
@@ -537,7 +537,7 @@ async def test_a_deploy_that_waits_for_pre_deploy_is_stopped_too(cluster):
 def test_the_advice_for_a_renamed_volume_keeps_its_data(swarm, project):
     deploy_services(swarm, project, {"db": service(volumes=["data:/db"])})
     renamed = {"db": service(volumes=["other:/db"])}
-    assert "`name: shop_data`" in deploy_services(swarm, project, renamed, code=1)
+    assert "`name: shop_data`" in deploy_services(swarm, project, renamed, code=4)
     write(project, renamed, name="shop", volumes={"other": {"name": "shop_data"}})
     assert "warning" not in swarm("stack", "deploy").stderr
     assert [mount.source for mount in specs(swarm)["shop_db"].task.container.mounts] == ["shop_data"]
@@ -553,7 +553,7 @@ def test_a_databases_files_get_no_second_server_but_a_sidecar(swarm, project):
     deploy_services(swarm, project, {"db": db})
     report_database(swarm, "shop_db")
     assert "second-database-server: " in swarm("service", "scale", "-d", "shop_db=2", code=1).stderr
-    refusal = deploy_services(swarm, project, {"db": db, "copy": db}, code=1)
+    refusal = deploy_services(swarm, project, {"db": db, "copy": db}, code=4)
     assert "second-database-server: " in refusal and "renamed, add `--prune`" in refusal
     sidecar = db | {"command": ["backup"]}
     assert "several tasks can write" in deploy_services(swarm, project, {"db": db, "backup": sidecar}, "-d")
@@ -651,7 +651,7 @@ def test_a_guard_is_bypassed_only_by_a_port_that_other_machines_reach(swarm, pro
     deploy_services(swarm, project, {"web": service(ports=["127.0.0.1:8080:80"], **guarded)}, "-d")
     opened = {"web": service(ports=["8080:80"], **guarded)}
     refusal = "guard-bypassed: service shop_web publishes port 8080, which bypasses the `allow` of a.test"
-    assert refusal in deploy_services(swarm, project, opened, "-d", code=1)
+    assert refusal in deploy_services(swarm, project, opened, "-d", code=4)
 
 
 def test_a_stack_that_is_created_service_by_service_is_judged_as_new(swarm):

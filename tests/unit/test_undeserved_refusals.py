@@ -32,7 +32,7 @@ def deploy_twice(run_dir: Path, file: Path, address: str) -> list[str]:
         manager("network", "create", "--driver", "overlay", "traefik-public")
         first = manager(*command, code=None)
         refused = re.findall(r"--accept\s+([\w-]+)", first.stderr)
-        assert first.exit_code == bool(refused), first.stderr
+        assert first.exit_code == (4 if refused else 0), first.stderr
         if refused:
             manager(*command, "--accept", ",".join(refused))
         _wait_for_tasks(manager)

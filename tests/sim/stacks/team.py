@@ -97,8 +97,7 @@ class Team:
             accepted = result.refused
         else:
             accepted = [",".join(sorted(RISK_NAMES - {result.refused[0]}))]
-        advised = re.search(r"To go ahead anyway, run `pyswarm (.*?) --accept", result.text)
-        command = _with_flags(advised[1] if advised else command, accept_flags(accepted))
+        command = _with_flags(command, accept_flags(accepted))
         result = self._run_once(command, peer, input)
         is_stuck = result.refused and set(result.refused) <= set(accepted)
         require("refusal", not is_stuck, f"`{command}` was advised, and is refused: {result.text}")

@@ -112,7 +112,7 @@ def test_compose_shows_the_ports_of_the_routing_mesh(shop):
 
 
 def test_a_domain_is_not_taken_for_a_task(shop):
-    assert "shop_web.example" not in shop("why", "web.example.com", code=1).stderr
+    assert "shop_web.example" not in shop("why", "web.example.com", code=6).stderr
 
 
 @pytest.mark.parametrize(
@@ -157,7 +157,7 @@ def test_the_project_is_named_as_a_deploy_names_it(outside, tmp_path, monkeypatc
         ("stack git disconnect", 2, "Missing argument"),
         ("-p shop service rm web", 2, "'pyswarm service rm' does not take -p"),
         ("-p shop volume prune -f", 2, "'pyswarm volume prune' does not take -p"),
-        ("logs feed", 1, "feed (stack shop has cache, db, web)"),
+        ("logs feed", 6, "feed (stack shop has cache, db, web)"),
         ("service scale feed=2", 1, "feed (stack shop has cache, db, web)"),
         ("exec nginx true", 1, "nginx (stack shop has cache, db, web)"),
         ("cp nginx:/etc .", 1, "nginx (stack shop has cache, db, web)"),
@@ -322,7 +322,7 @@ def test_every_command_that_reads_a_volume_takes_its_short_name(shop, monkeypatc
     resolve, checked = app._resolve_arguments, set()
     monkeypatch.setattr(app, "_resolve_arguments", stop_after_resolving)
     for words, command, param in volume_parameters():
-        if words == ("stack", "restore"):  # the leader looks its volumes up in the stack that it names
+        if words in (("stack", "restore"), ("stack", "copy")):  # the leader looks these up in the stack
             continue
         # The others name a new volume, one of Docker's, or one whose data they delete.
         if words in (("volume", "create"), ("volume", "purge"), ("migrate",), ("why",)) or getattr(

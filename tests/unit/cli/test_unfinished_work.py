@@ -44,7 +44,7 @@ def test_commands_that_start_a_successor_warn_of_a_cut_off_node(swarm, monkeypat
     swarm._call(lambda tx: [tx.put(obj) for obj in (down, task, volume)])
     restore = f"volume restore -d --node {NODES[0].id} rows"
     if why is None:
-        assert "home-may-still-write: " in swarm(*restore.split(), code=1).stderr
+        assert "home-may-still-write: " in swarm(*restore.split(), code=4).stderr
         restore += " --accept home-may-still-write"
     for command in ("stack deploy shop", "stack run shop web", restore, "node rm -f down"):
         assert ("may still be" in swarm(*command.split()).stderr) == (why is None), command

@@ -234,7 +234,7 @@ def test_a_one_off_has_the_services_settings_but_none_of_its_traffic(swarm, proj
     assert not job.endpoint.ports and "proxy" not in container.labels
     swarm("stack", "run", "shop", "shop_web", "CRASH", code=3)
     assert list(specs(swarm)) == ["shop_web"] and len(history(swarm)) == 1
-    assert "has no service wep (did you mean web?)" in swarm("stack", "run", "shop", "wep", code=1).stderr
+    assert "has no service wep (did you mean web?)" in swarm("stack", "run", "shop", "wep", code=6).stderr
 
 
 def test_a_one_off_cannot_choose_among_the_volumes_of_replicas(swarm, project):

@@ -695,8 +695,8 @@ def test_an_edited_file_is_not_overwritten(migrate: Manager, tmp_path: Path) -> 
 @pytest.mark.parametrize(
     ("arguments", "code", "words"),
     [
-        (["shpo"], 1, "Docker runs no stack or project shpo (did you mean shop?)"),
-        (["--volume-node=none=m1"], 1, "Docker has no volume none"),
+        (["shpo"], 6, "Docker runs no stack or project shpo (did you mean shop?)"),
+        (["--volume-node=none=m1"], 6, "Docker has no volume none"),
         (["--volume-node=data"], 2, "use VOLUME=NODE"),
         (["--docker-socket=docker.sock"], 2, "not an absolute path"),
         (["--apply", "--back"], 2, "cannot be used together"),
@@ -708,7 +708,7 @@ def test_bad_arguments_are_named(migrate: Manager, arguments: list[str], code: i
 
 
 def test_a_socket_that_is_not_dockers_is_refused(migrate: Manager, tmp_path: Path) -> None:
-    assert "Docker does not answer at" in migrate(f"--docker-socket={tmp_path}/none", code=1).stderr
+    assert "Docker does not answer at" in migrate(f"--docker-socket={tmp_path}/none", code=7).stderr
     migrate.responses["/version"] = {"Platform": {"Name": "pyswarm"}}
     assert "is pyswarm's own socket" in migrate(code=1).stderr
 

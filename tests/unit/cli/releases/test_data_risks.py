@@ -119,7 +119,7 @@ def test_scratch_files_are_no_data(swarm, project, target, database, asks):
 def test_a_script_is_refused_until_it_accepts(swarm, project, terminal):
     deploy_swarm_form(swarm, project)
     terminal.isatty = lambda: False
-    assert run(swarm, "stack restart -d shop", 1).count(DISCARDS) == 1
+    assert run(swarm, "stack restart -d shop", 4).count(DISCARDS) == 1
     assert specs(swarm)["shop_web"].task.force_update == 0
     assert run(swarm, "stack restart -d shop --accept database-left-behind").count(DISCARDS) == 1
     assert specs(swarm)["shop_db"].task.force_update == 1
@@ -376,7 +376,7 @@ def test_a_revision_records_no_kept_volume(swarm, project):
     )
     recorded = swarm.objects(lambda view: snapshot(view, "shop").volumes)
     assert "shop_data" in [spec.name for spec in recorded] and "kept" not in str(recorded)
-    assert "`pyswarm volume backups shop_data`" in run(swarm, "database upgrade --revert shop_db", 1)
+    assert "`pyswarm volume backups shop_data`" in run(swarm, "database upgrade --revert shop_db", 6)
 
 
 async def test_the_web_ui_asks(tmp_path):

@@ -255,7 +255,7 @@ def test_an_operators_generated_value_has_only_that_operators_rights(swarm, proj
         swarm, swarm.control.generate_variables(GenerateVariablesRequest(stack="shop", recipes=recipes), ann)
     )
     write_app(project, [], volumes=["/srv${KEY:+/..}:/host"])
-    assert "rights of ann" in swarm(*DEPLOY, code=1).stderr
+    assert "rights of ann" in swarm(*DEPLOY, code=5).stderr
 
 
 async def test_the_web_ui_generates_a_value_instead_of_asking_for_it(tmp_path):

@@ -352,7 +352,7 @@ def test_removing_the_guard_that_a_preview_inherits_is_refused(manager, project)
     write_site(project, {"allow": ["192.0.2.0/24"]})
     manager("deploy", "-d")
     write(project, {"web": service()}, name="shop", **PREVIEWS)
-    assert "makes a-shop.try.test public" in manager("deploy", "-d", code=1).stderr
+    assert "makes a-shop.try.test public" in manager("deploy", "-d", code=4).stderr
 
 
 @pytest.mark.parametrize(
@@ -412,7 +412,7 @@ def test_an_earlier_build_of_production_is_refused(manager, project):
     store_spec(manager, marked_as_built(specs(manager)["shop_web"], ["app:3"]))
     write(project, {"web": service(image="app:1")}, name="shop", **PREVIEWS)
     assert (
-        "production's build" in deploy_preview(manager, "a", "-d", "--resolve-image", "never", code=1).stderr
+        "production's build" in deploy_preview(manager, "a", "-d", "--resolve-image", "never", code=5).stderr
     )
 
 
@@ -456,7 +456,7 @@ def test_an_image_that_only_production_builds_is_refused(manager, project):
     manager("deploy")
     web = specs(manager)["shop_web"]
     store_spec(manager, replace(web, task=replace(web.task, built_image="sha256:1")))
-    assert "would use production's build" in deploy_preview(manager, "a", "-d", code=1).stderr
+    assert "would use production's build" in deploy_preview(manager, "a", "-d", code=5).stderr
 
 
 def test_an_update_to_productions_build_is_refused_in_another_spelling(manager, project):

@@ -82,7 +82,7 @@ def test_an_operators_change_reaches_a_privileged_service_only_once_approved(
         change(git_manager, ann, DIRECTORY="/other")
     else:
         change(git_manager, ann, "DIRECTORY")
-    error = deploy(git_manager, code=1)
+    error = deploy(git_manager, code=5)
     assert "rights of ann" in error and f"pyswarm stack env {remedy[0]} shop DIRECTORY" in error
     assert specs(git_manager) == before
     git_manager("stack", "env", *remedy)
@@ -125,7 +125,7 @@ def test_other_uses_of_an_operators_variable_are_refused(git_manager, project, s
     (project.parent / "private.env").write_text("KEY=sesame\n")
     change(git_manager, operator(git_manager), **value)
     write(project, services)
-    error = deploy(git_manager, code=1)
+    error = deploy(git_manager, code=5)
     assert "ann" in error and f"stack env set shop {next(iter(value))}=VALUE" in error
     assert not specs(git_manager)
 
@@ -137,7 +137,7 @@ def test_a_variable_without_an_author_counts_as_an_operators_if_there_is_one(git
     deploy(git_manager)
     operator(git_manager)
     write(project, {"agent": {**AGENT, "image": pinned(2)}})
-    assert "an unrecorded user" in deploy(git_manager, code=1)
+    assert "an unrecorded user" in deploy(git_manager, code=5)
 
 
 @pytest.mark.needs("git")
@@ -173,7 +173,7 @@ def test_authors_outlast_the_connection_and_confine_its_builds(git_manager, repo
         build(network="host")
     git_manager("stack", "git", "disconnect", "shop")
     write(project, {"agent": AGENT})
-    assert "rights of ann" in deploy(git_manager, code=1)
+    assert "rights of ann" in deploy(git_manager, code=5)
 
 
 @pytest.mark.needs("git")
@@ -272,7 +272,7 @@ def test_an_unchanged_privileged_service_blocks_a_deploy_only_if_its_digest_woul
     change(git_manager, ann, TAG="2")
     command = ("stack", "deploy", "-c", "compose.yml", "shop", "--resolve-image")
     for resolve in ("always", "never"):
-        assert "service shop_agent needs more access" in git_manager(*command, resolve, code=1).stderr
+        assert "service shop_agent needs more access" in git_manager(*command, resolve, code=5).stderr
     git_manager(*command, "changed")
     assert specs(git_manager)["shop_web"].task.container.env == ("TAG=2",)
     assert specs(git_manager)["shop_agent"] == agent
@@ -311,5 +311,5 @@ def test_an_unchanged_build_of_a_privileged_service_blocks_no_deploy(git_manager
     change(git_manager, operator(git_manager), TAG="1")
     deploy(git_manager)
     build("2")
-    assert "service shop_agent needs more access" in deploy(git_manager, code=1)
+    assert "service shop_agent needs more access" in deploy(git_manager, code=5)
     assert specs(git_manager)["shop_agent"] == agent

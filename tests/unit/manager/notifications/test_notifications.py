@@ -261,7 +261,7 @@ def test_mail_and_the_test_message(swarm):
     assert [each["Subject"] for each in server.messages] == ["Test from pyswarm"]
     assert "cannot deliver to" in swarm("notification", "test", "ops", code=1).stderr
     swarm("notification", "rm", "ops")
-    assert "No such notification channel" in swarm("notification", "rm", "ops", code=1).stderr
+    assert "No such notification channel" in swarm("notification", "rm", "ops", code=6).stderr
 
 
 def test_bad_input_adds_nothing(swarm):

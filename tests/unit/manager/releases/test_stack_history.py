@@ -40,15 +40,13 @@ def test_each_deploy_that_changes_something_is_a_revision(swarm, release):
     swarm("stack", "deploy", "shop")
     swarm("stack", "deploy", "--dry-run", "shop")
     release("-m", "Faster checkout\nmore", web=service(2))
-    rows = [
-        json.loads(line) for line in swarm("stack", "history", "--format", "json", "shop").stdout.splitlines()
-    ]
+    rows = json.loads(swarm("stack", "history", "--format", "json", "shop").stdout)["items"]
     assert [(r["Revision"], r["Status"], r["Description"], r["Images"]) for r in rows] == [
         ("2", "succeeded (current)", "Faster checkout", pinned(2)),
         ("1", "succeeded", "Deploy", pinned(1)),
     ]
-    assert "such stack: shp (did you mean shop?)" in swarm("stack", "history", "shp", code=1).stderr
-    assert "has no revision 7: its history has 1, 2" in swarm("stack", "diff", "shop", "7", code=1).stderr
+    assert "such stack: shp (did you mean shop?)" in swarm("stack", "history", "shp", code=6).stderr
+    assert "has no revision 7: its history has 1, 2" in swarm("stack", "diff", "shop", "7", code=6).stderr
 
 
 def test_the_manager_settles_the_outcome_without_a_client(swarm, release):

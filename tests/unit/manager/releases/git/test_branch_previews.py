@@ -94,7 +94,7 @@ def test_a_branch_is_deployed_from_its_own_files_until_it_is_deleted(manager, re
     repository.down = False
     wait_for_previews(manager)
     assert list(specs(manager)) == ["shop_web"]
-    assert "next push" in manager("stack", "git", "deploy", preview.stack, code=1).stderr
+    assert "next push" in manager("stack", "git", "deploy", preview.stack, code=6).stderr
 
 
 def test_branches_wait_at_the_limit_and_a_removed_preview_returns_only_with_a_push(manager, repository):

@@ -798,7 +798,7 @@ def test_a_commit_that_adds_an_override_file_is_refused_unless_the_files_are_nam
     repository.push("Second", {"compose.override.yml": "services: {web: {environment: [DEBUG=1]}}"})
     warning = "stack store was deployed with file compose.yml (revision 1)"
     assert warning not in swarm("stack", "plan", "--git", repository.url, "-c", "compose.yml").stderr
-    assert warning in swarm("stack", "deploy", "--git", repository.url, code=1).stderr
+    assert warning in swarm("stack", "deploy", "--git", repository.url, code=4).stderr
     swarm("stack", "deploy", "--git", repository.url, "--accept", "other-files-read")
     assert history(swarm, "store")[-1].accepted_risks == ("other-files-read",)
 
@@ -837,7 +837,7 @@ def test_a_new_connection_asks_for_a_removed_stacks_variables(swarm, repository,
         "Another app", compose(3, image=pinned(3).replace("app", "other"), environment=["KEPT", "RENEWED"])
     )
     (env_file := tmp_path / "new.env").write_text("RENEWED=new")
-    refusal = connect(swarm, repository, "--env-file", str(env_file), code=1).stderr
+    refusal = connect(swarm, repository, "--env-file", str(env_file), code=4).stderr
     assert "variables-inherited: this deploy would get KEPT," in refusal and not specs(swarm)
     connect(swarm, repository, "--env-file", str(env_file), "--accept", "variables-inherited")
     assert sorted(specs(swarm)["shop_web"].task.container.env) == ["KEPT=old", "RENEWED=new"]
