@@ -559,14 +559,14 @@ def test_a_databases_files_get_no_second_server_but_a_sidecar(swarm, project):
     assert "several tasks can write" in deploy_services(swarm, project, {"db": db, "backup": sidecar}, "-d")
 
 
-@pytest.mark.parametrize(("path", "code"), [("/var/lib/postgresql/data", 1), ("/archive", 0)])
+@pytest.mark.parametrize(("path", "code"), [("/var/lib/postgresql/data", 4), ("/archive", 0)])
 def test_a_new_database_is_known_by_its_image(swarm, project, path, code):
     db = service(image="postgres:16@" + pinned(1).partition("@")[2], volumes=[f"data:{path}"])
     shown = deploy_services(swarm, project, {"db": db, "standby": db}, "-d", code=code)
     assert ("second-database-server: " in shown) == bool(code)
 
 
-@pytest.mark.parametrize(("successor", "code"), [({}, 0), ({"new": service(volumes=["other:/db"])}, 1)])
+@pytest.mark.parametrize(("successor", "code"), [({}, 0), ({"new": service(volumes=["other:/db"])}, 4)])
 def test_pruning_a_service_with_data_is_refused_only_if_a_successor_starts_empty(
     swarm, project, successor, code
 ):
@@ -631,8 +631,8 @@ def test_an_empty_start_is_a_risk_if_it_gives_up_data(lines, node, advice):
     [
         ("/data", False, 600, 0),
         ("/var/cache/app", True, 600, 0),
-        ("/data", True, 600, 1),
-        ("/data", False, 1, 1),
+        ("/data", True, 600, 4),
+        ("/data", False, 1, 4),
     ],
 )
 def test_replacing_a_volume_is_refused_unless_it_is_known_to_hold_nothing(

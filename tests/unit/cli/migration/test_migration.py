@@ -550,8 +550,6 @@ def test_the_journal_keeps_a_record_privately_and_admits_one_run(docker: Invento
             pass
     assert journal.records() == [record]
     assert stat.S_IMODE((tmp_path / "migration/blog.json").stat().st_mode) == 0o600
-    answer = read_answer("migrate", migrate("--format=json"))
-    assert "shop" in [stack["name"] for stack in answer["planned"]] and answer["migrated"] == []
     assert "--apply blog shop` continues" in report.state_line(record)
     (tmp_path / "migration/blog.json").write_text("{")
     with pytest.raises(Fatal, match=r"blog\.json is damaged"):
@@ -705,6 +703,11 @@ def test_an_edited_file_is_not_overwritten(migrate: Manager, tmp_path: Path) -> 
 )
 def test_bad_arguments_are_named(migrate: Manager, arguments: list[str], code: int, words: str) -> None:
     assert words in migrate(*arguments, code=code).stderr
+
+
+def test_the_plan_is_answered_in_json(migrate: Manager) -> None:
+    answer = read_answer("migrate", migrate("--format=json"))
+    assert "shop" in [stack["name"] for stack in answer["planned"]] and answer["migrated"] == []
 
 
 def test_a_socket_that_is_not_dockers_is_refused(migrate: Manager, tmp_path: Path) -> None:

@@ -14,7 +14,9 @@ from tests.unit.timing import eventually
 
 pytestmark = pytest.mark.needs("git")
 
-ALL = "--follow --previews=feature/* --prune --privileged --rehearse --timeout=5m --poll=2m --path=app -c a.yml"
+ALL = (
+    "--follow --previews=feature/* --prune --privileged --rehearse --timeout=5m --poll=2m --path=app -c a.yml"
+)
 NONE = "--no-follow --no-prune --no-privileged --no-rehearse --timeout=0 --poll=1m --path= --compose-file="
 
 
