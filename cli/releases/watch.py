@@ -286,7 +286,7 @@ class Watch:
     def _say(self, current: _Round, text: str, *, succeeded: bool = False) -> None:
         self._status.clear()
         if wants_json():
-            emit([WatchRound(at=time.time(), saved=current.saved, message=text, succeeded=succeeded)])
+            emit([WatchRound(at=current_app().now(), saved=current.saved, message=text, succeeded=succeeded)])
         else:
             click.echo(f"{time.strftime('%H:%M:%S')} {current.saved}{current.saved and ': '}{text}")
 

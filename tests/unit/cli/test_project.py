@@ -151,7 +151,7 @@ def test_the_project_is_named_as_a_deploy_names_it(outside, tmp_path, monkeypatc
     [
         ("service rm web", 1, "(did you mean shop_web?)"),
         ("volume rm data", 1, "(did you mean shop_data?)"),
-        ("volume restore data", 1, "(did you mean shop_data?)"),
+        ("volume restore data", 6, "(did you mean shop_data?)"),
         ("stack rm", 2, "name it: pyswarm stack rm shop"),
         ("stack env unset --all", 2, "Missing argument"),
         ("stack git disconnect", 2, "Missing argument"),

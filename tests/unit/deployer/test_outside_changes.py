@@ -158,7 +158,7 @@ async def test_an_update_that_rolled_itself_back_is_no_outside_change(ui, projec
     (project / "compose.yml").write_text(
         text.replace("monitor: 1ms", "monitor: 1ms, failure_action: rollback", 1)
     )
-    await asyncio.to_thread(ui.manager, "deploy", code=4)
+    await asyncio.to_thread(ui.manager, "deploy", code=1)
     assert "CRASH=1" not in specs(ui.manager)["shop_web"].task.container.env
     assert await outside(ui) == []
 
