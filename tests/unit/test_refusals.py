@@ -114,10 +114,11 @@ COMMANDS = [
 @pytest.mark.parametrize("command", COMMANDS)
 def test_a_script_goes_ahead_only_with_every_name(shop, risks, command):
     risks += [*REFUSING, *WARNING]
-    refusal = shop(*command, code=4).stderr
+    code = 1 if command[0] == "service" else 4  # Docker's command keeps Docker's code
+    refusal = shop(*command, code=code).stderr
     assert_refused(shop, refusal)
     assert f"`{' '.join(FLAGS)}`" in refusal
-    assert f"`--accept {NAMES[0]}`" in shop(*command, *FLAGS[2:], code=4).stderr
+    assert f"`--accept {NAMES[0]}`" in shop(*command, *FLAGS[2:], code=code).stderr
     assert image(shop) == pinned(1)
     shop(*command, *FLAGS)
     assert_accepted(shop)

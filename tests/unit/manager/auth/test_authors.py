@@ -125,7 +125,7 @@ def test_other_uses_of_an_operators_variable_are_refused(git_manager, project, s
     (project.parent / "private.env").write_text("KEY=sesame\n")
     change(git_manager, operator(git_manager), **value)
     write(project, services)
-    error = deploy(git_manager, code=5)
+    error = deploy(git_manager, code=1 if "FILE" in value else 5)  # a path makes the project itself invalid
     assert "ann" in error and f"stack env set shop {next(iter(value))}=VALUE" in error
     assert not specs(git_manager)
 
