@@ -288,7 +288,8 @@ async def in_terminal(world, row, monkeypatch):
 async def in_script(world, row, monkeypatch):
     before = desired(world.manager)
     if row.accept:
-        refusal = await run(world, row, code=1)
+        is_dockers = row.cli.startswith(("service", "node", "volume update", "swarm", "secret", "stack rm"))
+        refusal = await run(world, row, code=1 if is_dockers else 4)
         assert row.text in refusal and f"`{accept_flags(row.accept.split(','))}`" in refusal
         assert desired(world.manager) == before
     return await run(world, row, *(["--accept", row.accept] if row.accept else []))
