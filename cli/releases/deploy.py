@@ -373,6 +373,8 @@ async def _conclude_accepted(
         click.echo(f"Revision {revision.number} of {stack.name} starts with {first}")
     elif not (_deploys_changes(response) if waited else changes_anything(response.actions)):
         click.echo(f"Stack {stack.name} is up to date")
+        if revision and _deploys_changes(response):
+            warn(f"note: revision {revision.number}, which has these settings, is still being deployed")
     specs = stack.specs.services
     if stack.preview:  # its domains are not those in the files
         specs = [service.spec for service in await client.services([stack_filter(stack.name)])]

@@ -74,7 +74,7 @@ def test_acme_settings_are_checked_kept_and_reset(swarm, tmp_path) -> None:
         (("--dns-command", "hook.sh"), "absolute path"),
         (("--dns-always",), "need --dns-command"),
     ]:
-        assert message in swarm("domain", "acme", *flags, code=6).stderr
+        assert message in swarm("domain", "acme", *flags, code=6 if "typo" in flags else 1).stderr
     assert swarm("domain", "acme").stdout == shown
     assert "Let's Encrypt" in swarm("domain", "acme", "--directory", "").stdout
 

@@ -161,7 +161,7 @@ def test_a_viewer_is_not_told_that_a_stored_variable_has_no_value(
     deploy(swarm, app := create(project / "app", text))
     become_viewer(callers, swarm)
     plan = swarm("stack", "plan", str(app), code=0 if can_plan else 1)
-    for result in (deploy(swarm, app, code=5), plan):
+    for result in (deploy(swarm, app, code=5 if can_plan else 1), plan):
         assert "may not deploy stack app" in result.stderr
         assert not re.search("no value|not set|missing|generate|stack env", result.stderr)
     assert ("nothing to do" in plan.stdout) == can_plan

@@ -119,7 +119,7 @@ def test_swapped_arguments_ask_with_the_stack_whose_data_is_replaced(swarm, proj
     )
     assert not swarm.objects(lambda view: [volume for volume in view.all(Volume) if volume.move])
     assert "from itself" in run(swarm, "stack restore shop --from shop", 1)
-    assert "no such stack" in run(swarm, "stack restore shop --from shoe", 1).lower()
+    assert "no such stack" in run(swarm, "stack restore shop --from shoe", 6).lower()
 
 
 def test_a_volume_that_the_source_mounts_too_stays(swarm, project):

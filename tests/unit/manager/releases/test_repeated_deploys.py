@@ -40,7 +40,7 @@ def test_a_rollout_in_progress_is_not_up_to_date(swarm, release, held):
     release(web=service(1))
     held.add("shop_web")
     release("-d", web=service(2))
-    assert "up to date" not in swarm("stack", "deploy", "-d", "shop").output
+    assert "is still being deployed" in swarm("stack", "deploy", "-d", "shop").stderr
     assert "is deployed (revision 2)" in swarm("stack", "deploy", "shop").output
     assert "is up to date (revision 2)" in swarm("stack", "deploy", "shop").output
 
