@@ -76,9 +76,8 @@ async def why(client: Client, names: tuple[str, ...]) -> Result[Diagnoses]:
     """Explain what is wrong with a service, task, node, volume, stack or domain, for how long, and what to do.
 
     Without a name, check the whole cluster. The exit code is 1 if anything is unhealthy."""
-    names = names or tuple(
-        [await full_name(client, name, _MEANINGS) for name in filter(None, [given_project()])]
-    )
+    if not names and (project := given_project()):
+        names = (await full_name(client, project, _MEANINGS),)
     info, cluster = await fetch_snapshot(client)
     answers = [each for name in names for each in await _diagnose(client, name, cluster)]
     answers = answers if names else explanations.everything(cluster)
