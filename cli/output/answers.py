@@ -115,7 +115,7 @@ def _show(ctx: click.Context, result: Result[object], raised: BaseException | No
         elif failure.message:
             warn(error_line(error))
     if repeated and not isinstance(errors[0], Unconfirmed):
-        warn(f"A person who is allowed to can run `{shlex.join(repeated)}`")
+        warn(f"Ask someone who has the permission to run `{shlex.join(repeated)}`")
     if not failures:
         return result.exit_code
     has_own_codes = isinstance(command, OwnCommand) and invocation.path not in _DOCKER_NAMES
