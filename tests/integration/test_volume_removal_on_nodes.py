@@ -104,7 +104,7 @@ def test_a_removed_volume_stays_for_seven_days_until_it_is_purged(cluster, comma
     swarm("volume", "prune", "--all", "--force")
     assert "volume purge" in swarm("volume", "rm", "--force", removed.spec.name, code=1).stderr
     swarm("volume", "purge", "data", input="n\n")
-    assert "no restore point of date" in swarm("volume", "purge", "--force", "date", code=1).stderr
+    assert "no restore point of date" in swarm("volume", "purge", "--force", "date", code=6).stderr
     assert len(points(swarm)) == 2
     swarm("volume", "purge", "--force", replica.id[:8])
     assert (home.files(), other.files()) == ([removed.spec.name], [])
