@@ -50,6 +50,7 @@ nav:
       - getting-started/examples.md
   - Guides:
       - Applications:
+          - guides/new-app.md
           - guides/deploy.md
           - guides/https.md
           - guides/dns.md
@@ -95,6 +96,7 @@ nav:
           - reference/compose-file.md
           - reference/x-pyswarm.md
           - reference/compose-commands.md
+          - reference/compose-init.md
           - reference/docker-compatibility.md
           - reference/python-api.md
       - Rules and limits:
@@ -188,3 +190,4 @@ nav:
           - adr/0351-postgresql-log.md
           - adr/0360-shared-volume-updates.md
           - adr/0370-one-kind-of-copy.md
+          - adr/0380-starter-files.md

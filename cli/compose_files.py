@@ -14,6 +14,7 @@ from cli.app import show_warning
 from cli.lazy import option_set
 from cli.parsing import text_input
 from pyswarm.errors import Invalid
+from pyswarm.next_steps import with_steps
 lazy from compose.convert import StackSpecs
 lazy from compose.errors import ComposeErrors, Problem
 lazy from compose.files import Disk
@@ -167,7 +168,8 @@ def explained() -> Generator[None]:
     try:
         yield
     except ComposeErrors as errors:
-        raise Invalid(errors.pretty() if sys.stderr.isatty() else str(errors)) from None
+        text = errors.pretty() if sys.stderr.isatty() else str(errors)
+        raise Invalid(with_steps(text, errors.next_steps)) from None
 
 
 def warnings_of(project: Project, specs: StackSpecs, strict: bool) -> list[Problem]:

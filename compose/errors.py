@@ -7,6 +7,7 @@ from typing import NamedTuple
 lazy from difflib import get_close_matches
 
 from pyswarm.errors import Invalid
+from pyswarm.next_steps import steps_of, with_steps
 from pyswarm.status.note_codes import NoteCode
 
 
@@ -100,7 +101,8 @@ class ComposeErrors(Invalid):
         self.warnings: tuple[Problem, ...] = tuple(warnings)
         self.ungenerated = frozenset(ungenerated)
         """The variables of `x-pyswarm.generate` that had no value when loading stopped."""
-        super().__init__("\n".join(str(problem) for problem in self.problems))
+        steps = steps_of(*(problem.message for problem in self.problems))
+        super().__init__(with_steps("\n".join(str(problem) for problem in self.problems), steps))
 
     def pretty(self) -> str:
         """Format all problems, each with its source line and a caret."""

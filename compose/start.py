@@ -14,6 +14,7 @@ from compose import dotenv
 from compose.budget import Budget
 from compose.errors import Problem, refusal
 from compose.files import DISK, Files, read_env_file
+from pyswarm.next_steps import advised
 
 DEFAULT_FILES = ("compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml")
 OVERRIDE_FILES = (
@@ -85,8 +86,10 @@ def find_files(directory: Path | str, environ: Mapping[str, str]) -> tuple[Path,
             override = _first_existing(candidate, OVERRIDE_FILES)
             return (main,) if override is None else (main, override)
     raise refusal(
-        f"no Compose file in {start} or its parents: specify one (-f, or -c for a stack), or create "
-        f"{DEFAULT_FILES[0]}"
+        advised(
+            t"no Compose file in {start} or its parents: specify one (-f, or -c for a stack), or have "
+            t"`pyswarm compose init` write one"
+        )
     )
 
 

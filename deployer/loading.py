@@ -1,6 +1,7 @@
 """Loads a Compose project as a stack, without contacting a cluster."""
 
 import os
+import shlex
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from copy import copy
@@ -37,6 +38,7 @@ from deployer.notes import lasting_notice
 from deployer.selection import Part, Selection
 from pyswarm import sops
 from pyswarm.api import KEPT_SECRET, StackSources
+from pyswarm.next_steps import advised
 from pyswarm.objects import Preview
 from pyswarm.rules.stacks.generated_values import find_placeholders, is_value
 from pyswarm.rules.stacks.names import check_name
@@ -423,7 +425,10 @@ def _files_in(
     """Return the Compose files of the project in `directory`, without searching its parents."""
     variables = load_environment(directory.absolute(), env_files, environ, disk)
     if not variables.get("COMPOSE_FILE") and not any((directory / name).is_file() for name in DEFAULT_FILES):
-        raise refusal(f"no Compose file in {directory}: name the file, or create {DEFAULT_FILES[0]}")
+        init = t"`pyswarm compose init {shlex.quote(str(directory))}`"
+        raise refusal(
+            advised(t"no Compose file in {directory}: name the file, or have " + init + t" write one")
+        )
     return find_files(os.path.normpath(directory.absolute()), variables)
 
 

@@ -6,9 +6,8 @@ from typing import Any, TypedDict
 import click
 
 from cli.compose.group import source_options
-from cli.compose.scope import ComposeCommand
+from cli.compose.scope import OwnComposeCommand
 from cli.compose_files import Sources, explained, show_warnings, warnings_of
-from cli.output.answers import OwnCommand
 from cli.output.results import Result
 lazy from compose.convert import convert_stack
 
@@ -17,11 +16,7 @@ class CheckedProject(TypedDict):
     services: Sequence[str]
 
 
-class _OwnComposeCommand(OwnCommand, ComposeCommand):
-    """Takes both `--format` and `--dry-run`."""
-
-
-@click.command(cls=_OwnComposeCommand)
+@click.command(cls=OwnComposeCommand)
 @source_options
 @click.option("--stack", "as_stack", default="stack", help="Check the files as if deployed under this name.")
 def check(as_stack: str, **options: Any) -> Result[CheckedProject]:

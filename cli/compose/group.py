@@ -41,6 +41,7 @@ _ENTRIES = {
     "exec": Entry("cli.compose.execute:exec_command", "Execute a command in a running container"),
     "export": Entry("cli.compose.commit:export", "Write a container's files as a tar archive"),
     "images": Entry(f"{_IMAGES}:images", "List images used by the created containers"),
+    "init": Entry("cli.compose.init:init", "Write the Dockerfile and compose.yml that an app lacks"),
     "kill": Entry("cli.compose.down:kill", "Force stop service containers"),
     "logs": Entry("cli.compose.logs:logs", "View output from containers"),
     "ls": Entry(f"{_PS}:list_projects", "List running compose projects"),

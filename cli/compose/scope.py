@@ -14,6 +14,7 @@ from cli.compose import stack_guard
 from cli.compose_files import Sources, explained, settings, show_warnings, warnings_of
 from cli.consent import accept_all_risks
 from cli.lazy import GoCommand
+from cli.output.answers import OwnCommand
 from pyswarm.errors import Invalid
 lazy from cli.compose.display import TerminalDisplay
 lazy from compose.convert import StackSpecs, convert_stack
@@ -50,6 +51,10 @@ class ComposeCommand(GoCommand):
                 help="Show what would be done without doing it.",
             )
         )
+
+
+class OwnComposeCommand(OwnCommand, ComposeCommand):
+    """Takes both `--format` and `--dry-run`."""
 
 
 def load_project(names: Sequence[str], *, needed: bool, creates: bool) -> tuple[str, Project | None]:

@@ -16,7 +16,7 @@ from click.shell_completion import CompletionItem
 from cli.app import current_app, reveal_option, show_warning, warn
 from cli.completers import complete_stacks
 from cli.compose_files import Sources, environment_options, rendered, show_warnings
-from cli.consent import for_dry_run, risk_options
+from cli.consent import for_dry_run, risk_options, will_ask
 from cli.lazy import GoCommand, option_set
 from cli.output.answers import OwnCommand
 from cli.output.deploy import changes_anything, deploy_display
@@ -32,6 +32,7 @@ from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.identity.stack_names import stack_filter
 from pyswarm.rules.stacks.checkpoints import is_at_checkpoint
 from pyswarm.rules.stacks.revisions import in_progress
+lazy from cli.compose.init import offer_init
 lazy from cli.output.outcome import ChangedStack, Deployed, conclude, conclude_briefly
 lazy from cli.releases.git import deploy_from_git, plan_from_git
 lazy from cli.releases.offline_plan import plan_offline
@@ -257,6 +258,8 @@ def deploy(arguments: Sequence[str], **options: Any) -> Result[Deployed] | Resul
     _refuse_options(_GIT_ONLY, "needs --git")
     if options["rehearse"] and (options["watch"] or options["preview"] is not None):
         raise click.UsageError("--rehearse cannot be combined with --watch or --preview")
+    if name is None and options["preview"] is None and not options["dry_run"] and will_ask():
+        offer_init(sources)
     if options["watch"]:
         return _watch(sources, name, options)
 

@@ -25,7 +25,7 @@ pytestmark = [
 ]
 
 PAGE = ROOT / "docs/getting-started/quickstart.md"
-IMAGES = ("python:3.15-slim", "postgres:18")
+IMAGES = ("python:3.14", "python:3.14-slim", "postgres:18")
 DOMAIN = "notes.mycompany.com"
 SERVER, LAPTOP = address_of(1), address_of(254)
 
@@ -80,6 +80,6 @@ def test_a_reader_gets_from_an_empty_server_to_a_restored_backup() -> None:
         output = follow(laptop, with_own_values(rest, mailboxes.url("ops"), bucket, credentials))
 
         assert f"is at https://{DOMAIN}" in output
-        assert re.search(r"cluster +protected", output) and re.search(r"notes_data +protected", output)
+        assert re.search(r"cluster +protected", output) and re.search(r"notes_db +protected", output)
         (mail,) = mailboxes.read("ops")  # neither the backup nor the restore raises an alarm
         assert "test" in mail.subject.lower()

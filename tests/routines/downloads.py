@@ -23,7 +23,8 @@ _CONTEXTS = {
     "debian-base:latest": _IMAGES / "python",
     "mariadb:debian": _IMAGES / "mariadb",
     "postgres:debian": STACKS / "django/postgres",
-    "python:3.15-slim": _IMAGES / "python",
+    "python:3.14": _IMAGES / "python",
+    "python:3.14-slim": _IMAGES / "python",
     "redis:debian": STACKS / "hits/redis",
     "wordpress:1": _IMAGES / "wordpress",
 }
@@ -82,7 +83,7 @@ def _build(sources: Path, target: Path) -> None:
     if (context / "package.json").exists():
         _call("npm", "install", "--prefix", context, "--ignore-scripts", "--no-audit", "--no-fund")
     if sources == _IMAGES / "python":
-        _download_wheels(_IMAGES_PYTHON, context / "wheels", "--requirement", _REQUIREMENTS)
+        _download_wheels(_IMAGES_PYTHON, context / "wheels", "--requirement", _REQUIREMENTS, "flask")
 
     build = (*_BUILDAH, "build", "--isolation=chroot", "--pull-never", "--format=docker")
     if "localhost/debian-base" not in _call(*_BUILDAH, "images"):

@@ -1,0 +1,271 @@
+"""Python projects."""
+
+from compose.starter.clues import File, Line, Uses, Without
+from compose.starter.manifests import REQUIREMENTS, read_python_manifests
+from compose.starter.rows import (
+    REDIS_URL,
+    SQLITE_FILE,
+    Directory,
+    Driver,
+    EditRule,
+    Framework,
+    Installer,
+    Library,
+    Runtime,
+    Setting,
+    Step,
+    Store,
+    postgresql_url,
+)
+
+_UV_SYNC = "uv sync --frozen --no-dev --inexact --active --python python"
+_UV_SETTINGS = {"UV_COMPILE_BYTECODE": "1", "UV_LINK_MODE": "copy"}
+_GET = "pip install --no-cache-dir --root-user-action ignore"
+
+_INSTALLERS = [
+    Installer(
+        "uv",
+        [File("uv.lock")],
+        setup=f"{_GET} uv",
+        install=f"{_UV_SYNC} --no-install-workspace",
+        finish=_UV_SYNC,
+        files=["pyproject.toml", "uv.lock", "uv.toml"],
+        environment=_UV_SETTINGS,
+    ),
+    Installer(
+        "Poetry",
+        [Line(r"^\[tool\.poetry|^\[\[package]]|poetry\.core", "poetry.lock", "pyproject.toml")],
+        setup=f"{_GET} poetry",
+        install="poetry install --only main --no-root --compile",
+        files=["pyproject.toml", "poetry.lock"],
+    ),
+    Installer("pip", [File(*REQUIREMENTS)], install="pip install -r {path}", files=["requirements.txt"]),
+    Installer(
+        "uv, without a lock file",
+        [Line(r"^\[project]", "pyproject.toml")],
+        setup=f"{_GET} uv",
+        install="uv pip install --python python -r pyproject.toml",
+        files=["pyproject.toml"],
+        environment=_UV_SETTINGS,
+    ),
+]
+
+_DJANGO = Line("DJANGO_SETTINGS_MODULE", "**/manage.py")
+_SETTINGS = (
+    "**/settings.py",
+    *(f"**/settings/{name}.py" for name in ("__init__", "base", "common", "prod*")),
+)
+_GUNICORN, _UVICORN = "gunicorn --bind 0.0.0.0:$PORT --threads 8", "uvicorn --host 0.0.0.0 --port $PORT"
+_FACTORY = r"(create|make|get)_app(lication)?"
+
+
+def _list_app_clues(constructor: str) -> list[Line]:
+    """Return the clues for the `app` that a server loads, the most certain first. A factory's ends in `()`."""
+    return [
+        Line(rf"^(?P<app>app|application)(: *\w+)? *= *({constructor}|{_FACTORY})\("),
+        Line(rf"^(?P<app>\w+)(: *\w+)? *= *{constructor}\("),
+        Line(rf"^def (?P<app>{_FACTORY})\("),
+    ]
+
+
+*_FASTAPI_APPS, _FASTAPI_FACTORY = _list_app_clues(r"(fastapi\.)?FastAPI")
+*_FLASK_APPS, _FLASK_FACTORY = _list_app_clues(r"(flask\.)?Flask")
+_FASTAPI, _FLASK = Uses("fastapi(-slim)?"), Uses("flask(-.*)?")
+
+_FRAMEWORKS = [
+    Framework("Django", [Line(r"^application *=", "**/wsgi.py"), _DJANGO], f"{_GUNICORN} {{module}}"),
+    *(Framework("FastAPI", [app, _FASTAPI], f"{_UVICORN} {{module}}:{{app}}") for app in _FASTAPI_APPS),
+    Framework("FastAPI", [_FASTAPI_FACTORY, _FASTAPI], f"{_UVICORN} --factory {{module}}:{{app}}"),
+    *(Framework("Flask", [app, _FLASK], f"{_GUNICORN} {{module}}:{{app}}") for app in _FLASK_APPS),
+    Framework("Flask", [_FLASK_FACTORY, _FLASK], f"{_GUNICORN} '{{module}}:{{app}}()'"),
+    Framework("MkDocs", [File("mkdocs.yml"), Uses("mkdocs.*")], site="site"),
+]
+
+_DJANGO_DATABASES = Line(r"^DATABASES\b", *_SETTINGS)
+_DJANGO_READS_URL = Line(r"dj_database_url\.config\(|\.db(_url)?\(", *_SETTINGS)
+
+
+def _list_django_edits(code: str) -> list[EditRule]:
+    advice = "Use the stack's database. Below this setting, add:"
+    return [EditRule(_DJANGO_DATABASES, advice, code, when=[Without(_DJANGO_READS_URL)])]
+
+
+_DJANGO_POSTGRESQL = _list_django_edits("""\
+if "DB_HOST" in os.environ:
+    DATABASES["default"] = {
+        "ENGINE": "django.db.backends.postgresql",
+        "HOST": os.environ["DB_HOST"],
+        "NAME": os.environ["DB_NAME"],
+        "USER": os.environ["DB_USER"],
+        "PASSWORD": os.environ["DB_PASSWORD"],
+    }""")
+_DJANGO_SQLITE = _list_django_edits(
+    'DATABASES["default"]["NAME"] = os.environ.get("DATABASE_PATH", DATABASES["default"]["NAME"])'
+)
+_READ_URL = EditRule(
+    Line(r"""["'](postgres(ql)?|sqlite)(\+\w+)?://"""),
+    "Use the stack's database. Put this before the address:",
+    'os.environ.get("DATABASE_URL") or',
+)
+_READ_POSTGRESQL = [
+    _READ_URL,
+    EditRule(
+        Line(r"(psycopg2?|asyncpg)\.(connect|create_pool)\("),
+        "Use the stack's database. Connect with only this argument:",
+        'os.environ["DATABASE_URL"]',
+    ),
+]
+_READ_SQLITE = [
+    _READ_URL,
+    EditRule(
+        Line(r"""["'][^"'\s]+\.(db|sqlite3?)["']"""),
+        "Only a database in the volume lasts. Put this before the whole path:",
+        'os.environ.get("DATABASE_PATH") or',
+    ),
+]
+_POSTGRESQL = Uses(r"psycopg2?(-binary)?|asyncpg|.*\[(postgres|postgresql.*|asyncpg)]")
+_SQLALCHEMY = Uses("(flask-)?sqlalchemy|sqlmodel")
+_SQLITE_URL = f"sqlite:///{SQLITE_FILE}"
+
+_DRIVERS = [
+    Driver(Store.POSTGRESQL, [_POSTGRESQL, _DJANGO], postgresql_url(), _DJANGO_POSTGRESQL),
+    Driver(
+        Store.POSTGRESQL,
+        [Uses(r"(.*\[)?asyncpg]?"), _SQLALCHEMY],
+        postgresql_url("postgresql+asyncpg"),
+        _READ_POSTGRESQL,
+    ),
+    Driver(
+        Store.POSTGRESQL,
+        [Uses("psycopg"), _SQLALCHEMY],
+        postgresql_url("postgresql+psycopg"),
+        _READ_POSTGRESQL,
+    ),
+    Driver(
+        Store.POSTGRESQL,
+        [Uses("psycopg2.*"), _SQLALCHEMY],
+        postgresql_url("postgresql+psycopg2"),
+        _READ_POSTGRESQL,
+    ),
+    Driver(Store.POSTGRESQL, [_POSTGRESQL], postgresql_url(), _READ_POSTGRESQL),
+    Driver(Store.SQLITE, [Line("sqlite", *_SETTINGS), _DJANGO], _SQLITE_URL, _DJANGO_SQLITE),
+    Driver(Store.SQLITE, [Line(r"sqlite\+aiosqlite:")], f"sqlite+aiosqlite:///{SQLITE_FILE}", _READ_SQLITE),
+    Driver(
+        Store.SQLITE, [Line(r"sqlite:///|^import (aio)?sqlite|SqliteDatabase")], _SQLITE_URL, _READ_SQLITE
+    ),
+    Driver(
+        Store.REDIS,
+        [Uses(r"redis|rq|arq|(django|flask|channels)-(redis|rq)|.*\[redis]")],
+        REDIS_URL,
+        [
+            EditRule(
+                Line(r"""["']redis://"""),
+                "Use the stack's Redis. Put this before the address:",
+                'os.environ.get("REDIS_URL") or',
+            ),
+            EditRule(
+                Line(r"Redis\("),
+                "Use the stack's Redis. Connect with:",
+                'Redis.from_url(os.environ["REDIS_URL"])',
+            ),
+        ],
+    ),
+]
+
+_OPEN_HOSTS = Line(r"""^ *ALLOWED_HOSTS.*(["']\*["']|env|config\()""", *_SETTINGS)
+_STATIC_FILES = Line(r"django\.contrib\.staticfiles", *_SETTINGS)
+
+_EDITS = [
+    EditRule(
+        Line(
+            r"""^[^\s=]*(?i:secret_key)["'\]]* *= *[rb]?["']|^ +(\S*SECRET_KEY|app\.secret_key)\S* *= *[rb]?["']"""
+        ),
+        "Whoever reads the code could forge sessions. Put this before the secret key:",
+        'os.environ.get("SECRET_KEY") or',
+    ),
+    EditRule(
+        Line(r"^DEBUG *= *(True|.*\(.*(,|default=) *\W?(True|true|1)\b)", *_SETTINGS),
+        "Error pages would show visitors your code and settings. Set DEBUG=1 where you develop, and write:",
+        'DEBUG = os.environ.get("DEBUG") == "1"',
+    ),
+    EditRule(
+        Line(r"^ *ALLOWED_HOSTS\b", *_SETTINGS),
+        "Django refuses the app's address. Write:",
+        'ALLOWED_HOSTS = os.environ.get("ALLOWED_HOSTS", "localhost,127.0.0.1").split(",")',
+        when=[Without(_OPEN_HOSTS)],
+    ),
+    EditRule(
+        Line(r"django\.middleware\.security\.SecurityMiddleware", *_SETTINGS),
+        "Nothing serves the static files. Add whitenoise to your dependencies, and this line below:",
+        '"whitenoise.middleware.WhiteNoiseMiddleware",',
+        when=[_STATIC_FILES, Without(Line("whitenoise|django_heroku|servestatic|storages", *_SETTINGS))],
+    ),
+    EditRule(
+        Line(r"^STATIC_URL\b", *_SETTINGS),
+        "The build collects the static files. Below STATIC_URL, add:",
+        'STATIC_ROOT = os.path.join(BASE_DIR, "staticfiles")',
+        when=[_STATIC_FILES, Without(Line("STATIC_ROOT|django_heroku", *_SETTINGS))],
+    ),
+    EditRule(
+        Line(r"^config *= *context\.config", "**/env.py"),
+        "Alembic takes its database from alembic.ini. Below this line, add:",
+        'if url := os.environ.get("DATABASE_URL"):\n    config.set_main_option("sqlalchemy.url", url)',
+        when=[
+            File("alembic.ini"),
+            Without(Line(r"set_main_option|get_url|environ|getenv|settings", "**/env.py")),
+        ],
+    ),
+]
+
+PYTHON = Runtime(
+    "Python",
+    markers=["pyproject.toml", *REQUIREMENTS],
+    read_manifest=read_python_manifests,
+    sources=["**/*.py"],
+    frameworks=_FRAMEWORKS,
+    port=8000,
+    template="python",
+    programs=r"\b(python3?|[a-z]+corn|daphne|granian|waitress|flask|fastapi|streamlit|uv|poetry)\b",
+    # Pinned dependencies often have no wheels for the newest Python during its first year.
+    versions=["3.14", "3.15", "3.13", "3.12", "3.11", "3.10", "3.9"],
+    version_statements=[
+        Line(r"\A\s*(?P<version>.+)", ".python-version", "runtime.txt"),
+        Line(r"""^python[ ="]+(?P<version>.+)""", ".tool-versions", "mise.toml"),
+        Line(r"""^(requires-)?python *= *["'](?P<version>[^"']+)""", "pyproject.toml"),
+        Line(r"^version(_info)? *= *(?P<version>.+)", ".venv/pyvenv.cfg", "venv/pyvenv.cfg"),
+    ],
+    installers=_INSTALLERS,
+    install_needs_sources=[
+        Line(r"^ *(-[rce]|--requirement|--constraint|--editable|\.)", "requirements.txt"),
+        File("requirements"),
+        Line(r"\{ *path *=|^dynamic *=.*dependencies", "pyproject.toml"),
+    ],
+    tools=["gunicorn", "uvicorn", "whitenoise"],
+    build_steps=[
+        Step([_DJANGO, _STATIC_FILES], "python {path} collectstatic --noinput"),
+        Step([File("mkdocs.yml"), Uses("mkdocs.*"), Without(Uses("django|fastapi|flask"))], "mkdocs build"),
+    ],
+    libraries=[
+        Library([Uses("psycopg2?"), Without(Uses(r"psycopg(2?-binary|\[binary])"))], "libpq5"),
+        Library([Uses("mysqlclient")], "libmariadb3"),
+    ],
+    migrations=[
+        Step([_DJANGO], "python {path} migrate --noinput"),
+        *(
+            Step([app, Uses("flask-migrate"), File("migrations")], "flask --app {module}:{app} db upgrade")
+            for app in (*_FLASK_APPS, _FLASK_FACTORY)
+        ),
+        Step([File("alembic.ini"), Uses("alembic")], "alembic upgrade head"),
+    ],
+    drivers=_DRIVERS,
+    data=[
+        Directory(
+            [_DJANGO, Line(r"""^MEDIA_ROOT.*["'](?P<name>\w[\w/-]*)["']""", *_SETTINGS)], "{parent}/{name}"
+        ),
+        Directory([Line(r"\bFlask\("), Line("instance_path")], "{import_root}/instance"),
+    ],
+    settings=[Setting([File("**/settings/prod*.py"), _DJANGO], "DJANGO_SETTINGS_MODULE", "{module}")],
+    own_ports=[Line(r"\.run\(.*\bport *= *(?P<port>\d{2,5})\b")],
+    edits=_EDITS,
+    ignored=["**/__pycache__", "staticfiles"],
+)

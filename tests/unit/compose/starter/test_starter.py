@@ -1,0 +1,212 @@
+"""What `compose init` chooses for a project. The Compose file is read back with the real loader."""
+
+import ast
+
+import pytest
+
+from compose.convert import convert_stack
+from compose.load import load_project
+from compose.starter.versions import choose_version
+from compose.starter.writing import prepare_starter
+from pyswarm.errors import Invalid
+from pyswarm.images.dockerfiles import bases
+from pyswarm.images.dockerignore import included_names
+from pyswarm.images.instructions import exec_form, instructions
+from tests.starter_projects import PROJECTS, create, package
+
+
+class Written:
+    def __init__(self, directory, files, domain=None):
+        starter = prepare_starter(create(directory, files), domain)
+        starter.write()
+        self.plan, self.dockerfile = starter.plan, (directory / "Dockerfile").read_text()
+        environ = {name: f"made-for-{name}" for name in self.plan.variables.generated}
+        project = load_project([directory / "compose.yml"], environ=environ, strict=True)
+        assert not convert_stack(project, "app").warnings
+        self.services = project.canonical()["services"]
+        self.web = self.services.get("web")
+        self.edits = [(edit.file, edit.line) for edit in self.plan.edits]
+        self.volumes = [mount["target"] for mount in (self.web or {}).get("volumes", ())]
+
+    def last(self, keyword):
+        return [step.arguments for step in instructions(self.dockerfile) if step.keyword == keyword][-1]
+
+    @property
+    def command(self):
+        return " ".join(exec_form(self.last("CMD")))
+
+
+@pytest.mark.parametrize(
+    ("name", "images", "install", "command"),
+    [
+        ("express", "node:24 node:24-slim", "pnpm install --frozen-lockfile", "node server.js"),
+        ("next", "node:26 node:26-slim", "npm ci", "next start"),
+        ("vite", "node:26 nginx:stable-alpine", "yarn install --immutable", None),
+        ("django", "python:3.12 python:3.12-slim", "uv sync --frozen", "--threads 8 shop.wsgi"),
+        ("fastapi", "python:3.14 python:3.14-slim", "poetry install", "--port 8000 app.main:api"),
+        ("flask", "python:3.12 python:3.12-slim", "pip install -r requirements.txt", " blog:create_app()"),
+        ("go", "golang:1.24 debian:stable-slim", "go mod download", "/app/bin/shop"),
+        ("html", "nginx:stable-alpine", "public /site", None),
+    ],
+)
+def test_each_kind_gets_its_images_and_command(tmp_path, name, images, install, command):
+    app = Written(tmp_path, PROJECTS[name])
+    assert bases(app.dockerfile, {}) == images.split()
+    assert install in app.dockerfile
+    assert command is None or app.command.endswith(command)
+    assert app.last("USER") in ("node", "app", "nginx")
+    assert app.web["ports"][0]["target"] == int(app.last("EXPOSE"))
+    assert f"{app.last('EXPOSE')}" in " ".join(app.web["healthcheck"]["test"])
+
+
+@pytest.mark.parametrize(
+    ("name", "services", "volumes", "release"),
+    [
+        ("express", "db redis web worker", ["/app/uploads"], "knex migrate:latest"),
+        ("next", "web", ["/data"], "prisma migrate deploy"),
+        ("django", "db web", ["/app/src/media"], "python src/manage.py migrate --noinput"),
+        ("fastapi", "db web", [], "alembic upgrade head"),
+        ("flask", "web", ["/data"], ""),
+        ("go", "db web", [], ""),
+        ("rails", "web", ["/rails/storage"], "./bin/rails db:prepare"),
+        ("phoenix", "web", ["/data"], "/app/bin/migrate"),
+    ],
+)
+def test_data_and_migrations_come_from_the_dependencies(tmp_path, name, services, volumes, release):
+    app = Written(tmp_path, PROJECTS[name], "shop.example.com")
+    assert (sorted(app.services), app.volumes) == (services.split(), volumes)
+    assert " ".join(app.web["x-pyswarm"].get("pre_deploy", ())) == release
+    assert app.web["x-pyswarm"]["domains"][0]["host"] == "shop.example.com" and "ports" not in app.web
+    if "Dockerfile" not in PROJECTS[name]:
+        assert all(f" {path}" in app.last("RUN").partition("chown")[2] for path in volumes)
+
+
+def test_values_for_development_stay_out_of_production(tmp_path):
+    app = Written(tmp_path, PROJECTS["express"])
+    assert app.web["environment"] == {
+        "DATABASE_URL": "postgresql://app:made-for-STACK_DB_PASSWORD@db:5432/app",
+        "DYNO": "web",
+        "REDIS_URL": "redis://:made-for-STACK_REDIS_PASSWORD@redis:6379",
+        "SESSION_SECRET": "made-for-STACK_SESSION_SECRET",
+        "STRIPE_KEY": "sk",
+    }
+    assert app.services["db"]["environment"]["POSTGRES_PASSWORD"] == "made-for-STACK_DB_PASSWORD"
+
+
+PRIVATE = {
+    ".git/HEAD": "",
+    ".env": "",
+    "api/.env.local": "",
+    "db.sqlite3": "",
+    "var/a.db-wal": "",
+    "uploads/me.png": "",
+}
+
+
+def test_private_files_stay_out_of_the_context(tmp_path):
+    Written(tmp_path, PROJECTS["express"] | PRIVATE)
+    sent = set(included_names(tmp_path, tmp_path / ".dockerignore"))
+    assert sent.isdisjoint(PRIVATE) and "server.js" in sent
+
+
+def test_a_dockerfile_excludes_what_the_projects_ignore_file_lets_through(tmp_path):
+    app = Written(tmp_path, PROJECTS["express"] | PRIVATE | {".dockerignore": ".git\n"})
+    assert "--exclude=**/.env " in app.dockerfile and "--exclude=**/*.sqlite3* " in app.dockerfile
+    assert "--exclude=.git" not in app.dockerfile
+
+
+def test_files_of_the_project_get_edits_instead(tmp_path):
+    app = Written(tmp_path, PROJECTS["phoenix"] | {".dockerignore": ".git\n"})
+    assert [(edit.file, edit.line, edit.code) for edit in app.plan.edits] == [
+        ("Dockerfile", 3, "RUN mkdir -p /data && chown nobody /data"),
+        (".dockerignore", None, "**/.env"),
+    ]
+    assert app.web["environment"]["PORT"] == "4000"
+
+
+def test_djangos_edits_name_their_lines_and_get_their_variables(tmp_path):
+    app = Written(tmp_path, PROJECTS["django"], "shop.example.com")
+    assert app.edits == [("src/shop/settings.py", line) for line in (3, 4, 5, 8, 10, 11, 1)]
+    assert "django-insecure" not in repr(app.plan.edits)
+    assert app.web["environment"]["ALLOWED_HOSTS"] == "shop.example.com"
+    assert {"SECRET_KEY", "DB_HOST", "DB_NAME", "DB_USER", "DB_PASSWORD"} < set(app.web["environment"])
+    assert "DEBUG" not in app.web["environment"]
+    ast.parse(app.web["healthcheck"]["test"][-1])
+
+
+@pytest.mark.parametrize("name", ["express", "next", "fastapi", "go", "rails"])
+def test_an_app_that_reads_its_variables_needs_no_edit(tmp_path, name):
+    assert Written(tmp_path, PROJECTS[name]).edits == []
+
+
+@pytest.mark.parametrize(
+    ("dependency", "line"),
+    [
+        ("express", "app.listen(3000, '127.0.0.1')"),
+        ("fastify", "fastify.listen({ port: 3000 })"),
+        ("better-sqlite3", "new Database('./todos.db').listen()"),
+        ("pg", "new Pool({host: 'localhost'}).listen()"),
+    ],
+)
+def test_an_address_that_works_only_on_a_laptop_is_named(tmp_path, dependency, line):
+    app = Written(tmp_path, {"package.json": package(dependency), "index.js": f"// {line}\n{line}\n"})
+    assert app.edits == [("index.js", 2)]
+
+
+def test_a_procfiles_text_stays_text(tmp_path):
+    procfile = "release: echo \"a: $HOME\" '{b}' # c\nno: run '{{ x }}' \"[y]\"\nconsole: bash\n"
+    app = Written(tmp_path, {"package.json": "{}", "Procfile": procfile})
+    assert list(app.services) == ["no"]
+    assert exec_form(app.last("CMD")) == ["run", "{{ x }}", "[y]"]
+    (shell, flag, line) = app.services["no"]["x-pyswarm"]["pre_deploy"]
+    assert (shell, flag, line.replace("$$", "$")) == ("sh", "-c", "echo \"a: $HOME\" '{b}' # c")
+
+
+@pytest.mark.parametrize("name", PROJECTS)
+def test_files_that_windows_saved_give_the_same_result(tmp_path, name):
+    saved = {file: text.replace("\n", "\r\n").encode("utf-8-sig") for file, text in PROJECTS[name].items()}
+    clean, windows = (
+        prepare_starter(create(tmp_path / folder, files), None)
+        for folder, files in (("clean", PROJECTS[name]), ("windows", saved))
+    )
+    assert (windows.files, windows.plan.edits) == (clean.files, clean.plan.edits)
+
+
+@pytest.mark.parametrize(
+    ("files", "message"),
+    [
+        ({"main.c": ""}, "none of pyproject.toml, go.mod, package.json, index.html"),
+        ({"Gemfile": 'gem "rails"', "public/index.html": ""}, "no Dockerfile for Ruby"),
+        ({"index.html": "", "admin/login.php": ""}, "cannot tell how to start it"),
+        ({"requirements.txt": "numpy", "docs/index.html": ""}, "looked for Django, FastAPI, Flask"),
+        ({"package.json": "{,"}, "package.json cannot be read: .* line 1"),
+        ({"package.json": '{"dependencies": 1}'}, "package.json: dependencies"),
+        ({"requirements.txt": "flask".encode("utf-16")}, "requirements.txt is not UTF-8"),
+        ({"package.json": "{}", "Procfile": "node index.js"}, "Procfile:1"),
+        ({"package.json": "{}", "Procfile": "\nweb: node 'a"}, "Procfile:2"),
+    ],
+)
+def test_an_unknown_or_broken_project_is_refused_with_its_cause(tmp_path, files, message):
+    with pytest.raises(Invalid, match=message):
+        prepare_starter(create(tmp_path, files), None)
+
+
+@pytest.mark.parametrize(
+    ("statement", "version"),
+    [
+        *[("20.x", "20"), ("v22.3.0", "22"), (">=18", "26"), ("^20.19 || ^22.12", "22"), (">=14 <21", "20")],
+        *[("<22.0.0", "20"), ("18 - 22", "22"), ("23.1", "23"), (">=28", "28"), ("lts/*", None)],
+        *[
+            ("3.12.4", "3.12"),
+            ("^3.9", "3.14"),
+            ("~=3.11.2", "3.11"),
+            (">=3.15", "3.15"),
+            ("==3.13.*", "3.13"),
+        ],
+        *[(">=3.10,<4.0", "3.14"), (">=3.9,!=3.14.*", "3.15"), ("~3.11", "3.11"), ("python-3.8.10", "3.8")],
+    ],
+)
+def test_a_stated_version_is_respected(statement, version):
+    is_python = (version or "").startswith("3.")
+    preferred = ["3.14", "3.15", "3.13", "3.12", "3.11"] if is_python else ["26", "24", "22", "20", "18"]
+    assert choose_version(statement, preferred) == version
