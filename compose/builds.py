@@ -40,8 +40,10 @@ class Build:
     additional_contexts: Mapping[str, str]
     secrets: Mapping[str, bytes]
     """Build secrets by id."""
+    secret_files: tuple[str, ...] = ()
+    """The absolute paths of all the project's secret files, which are left out of every context."""
     secret_digests: tuple[str, ...] = field(default=(), repr=False)
-    """The SHA-256 of each of the project's secret files. A context may hold one that only another service uses."""
+    """The SHA-256 of each of the project's secret files. A context may hold a copy under another name."""
     ssh: tuple[str, ...] = ()
     ulimits: tuple[str, ...] = ()
     """Entries of the form `name=soft:hard`."""
@@ -76,11 +78,32 @@ def _has_name(build: Build, image: str) -> bool:
     return familiar(tagged(image)) in (familiar(tagged(name)) for name in (build.image, *build.tags))
 
 
+def group_equal(builds: Sequence[Build]) -> list[list[Build]]:
+    """Return the builds and their bases as `in_order` does, in groups that differ only in their names."""
+    groups: list[list[Build]] = []
+    for build in in_order(builds):
+        equal = next((group for group in groups if _unnamed(group[0]) == _unnamed(build)), None)
+        if equal is None:
+            groups.append([build])
+        else:
+            equal.append(build)
+    return groups
+
+
+def merge_names(group: Sequence[Build]) -> Build:
+    """Return the first of these equal builds, with the names of the others as additional tags."""
+    names = dict.fromkeys(name for build in group for name in (build.image, *build.tags))
+    return replace(group[0], tags=tuple(name for name in names if name != group[0].image))
+
+
+def _unnamed(build: Build) -> Build:
+    dockerfile = posixpath.normpath(posixpath.join(build.context, build.dockerfile))
+    return replace(build, service="", image="", tags=(), bases=(), dockerfile=dockerfile)
+
+
 def _recipe(build: Build) -> Build:
     """Return the build without its names, and without the settings that only decide what is reused."""
-    dockerfile = posixpath.normpath(posixpath.join(build.context, build.dockerfile))
-    unnamed = replace(build, service="", image="", tags=(), bases=(), dockerfile=dockerfile)
-    return replace(unnamed, cache_from=(), no_cache=False, pull=False)
+    return replace(_unnamed(build), cache_from=(), no_cache=False, pull=False)
 
 
 class Builds:
@@ -178,6 +201,7 @@ class Builds:
             additional_contexts=contexts,
             bases=bases,
             secrets=secrets,
+            secret_files=self._project.secret_files,
             secret_digests=self._secret_digests(),
             ssh=tuple(map(self._key, build.ssh)),
             ulimits=tuple(

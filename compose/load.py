@@ -270,6 +270,7 @@ class _Loader:
         self._home = environ.get("HOME") or "/"
         self._has_own_name = True
         self._relative_binds: dict[str, str] = {}
+        self._secret_files: set[str] = set()
         self._unselected = frozenset[str]()
         self._source_environments: dict[Position, Mapping[str, str]] = {}
         """For the `environment` attribute of each included secret or config, the variables of its file."""
@@ -459,6 +460,8 @@ class _Loader:
         `trail` lists the chain of files that included this one, ending with this file.
         """
         tree = self._expand(document, layer)
+        files = (secret.get("file") for secret in mapping(tree.get("secrets")).values())
+        self._secret_files.update(self._locate(file.text()) for file in files if file and file.text())
         tree = self._include(tree, layer, trail)
         return self._extends(tree, layer, trail[-1])
 
@@ -855,6 +858,7 @@ class _Loader:
             given_files=self._files,
             has_own_name=self._has_own_name,
             relative_binds=self._relative_binds,
+            secret_files=tuple(sorted(self._secret_files)),
             variables=tuple(self._variables.values()),
             lacks_dotenv=self._lacks_dotenv,
             blank_variables=frozenset(self._report.blank_variables),

@@ -74,6 +74,8 @@ class Project:
     relative_binds: Mapping[str, str] = field(default_factory=dict[str, str])
     """Maps the resolved source of each bind that was written as a relative path, or with `~`, `$PWD` or `$HOME`, to
     its written form."""
+    secret_files: tuple[str, ...] = ()
+    """The absolute path of each `secrets.*.file`, even if no service uses it or a later Compose file overrides it."""
     contents: Mapping[tuple[str, str], Content] = field(default_factory=dict[tuple[str, str], Content])
     """Maps ("secret" or "config", key) to the data."""
     binding_services: frozenset[str] = frozenset()

@@ -12,6 +12,7 @@ from compose.builds import Build, in_order
 from compose.files import MAX_POINTER_SIZE, is_lfs_pointer
 from compose.paths import is_remote
 from deployer.builds.context_reads import ContextReads, context_reads
+from deployer.builds.secret_files import locate_secrets
 from pyswarm.docker import human
 from pyswarm.errors import Invalid
 from pyswarm.host import listed_files
@@ -96,15 +97,17 @@ class Unfetched:
         for name, reads in context_reads(text, build.args, build.target).items():
             location = build.additional_contexts.get(name, "")
             if not name:
-                self._add_context(context, build.dockerfile, reads)
+                self._add_context(context, build.dockerfile, reads, locate_secrets(build))
             elif location and Path(location).is_absolute():
-                self._add_context(Path(location).resolve(), "", reads)
+                self._add_context(Path(location).resolve(), "", reads, locate_secrets(build))
 
-    def _add_context(self, context: Path, dockerfile: str, reads: ContextReads) -> None:
+    def _add_context(
+        self, context: Path, dockerfile: str, reads: ContextReads, withheld: frozenset[Path]
+    ) -> None:
         self._add_source(context)
         ignore_file = ignore_file_of(context, dockerfile)
         rules = patterns_in(ignore_file)
-        for name in included_names(context, ignore_file):
+        for name in included_names(context, ignore_file, (), withheld):
             path = context / name
             if path in self._declared(path.parent).empty_submodules:
                 # A rule such as `docs/*` leaves out all that the submodule could hold.

@@ -4,7 +4,7 @@ import io
 import shutil
 import tarfile
 import tempfile
-from collections.abc import AsyncIterator, Iterator, Sequence
+from collections.abc import AsyncIterator, Collection, Iterator, Sequence
 from pathlib import Path
 from typing import IO
 
@@ -16,21 +16,24 @@ from pyswarm.images.instructions import MAX_DOCKERFILE
 from pyswarm.remote.node_client import CHUNK
 
 
-def members(context: Path, dockerfile: str) -> Iterator[Path]:
+def members(context: Path, dockerfile: str, withheld: Collection[Path] = ()) -> Iterator[Path]:
     """Yield the context's files and directories, sorted. The Dockerfile and the ignore files are always included."""
     name = dockerfile or "Dockerfile"
-    return included(
-        context, ignore_file_of(context, dockerfile), (name, f"{name}.dockerignore", ".dockerignore")
-    )
+    always = (name, f"{name}.dockerignore", ".dockerignore")
+    return included(context, ignore_file_of(context, dockerfile), always, withheld)
 
 
 def pack(
-    context: Path, dockerfile: str, extra: Path | None = None, extra_contexts: Sequence[tuple[str, Path]] = ()
+    context: Path,
+    dockerfile: str,
+    extra: Path | None = None,
+    extra_contexts: Sequence[tuple[str, Path]] = (),
+    withheld: Collection[Path] = (),
 ) -> IO[bytes]:
     """Pack a build context into a tar archive, and return it as a temporary file that is deleted on close.
 
     `extra` is a Dockerfile from outside the context. It is added under the name `dockerfile`. `extra_contexts` lists
-    additional contexts as (folder in the archive, path on disk).
+    additional contexts as (folder in the archive, path on disk). No context gets the `withheld` paths.
     """
     require_directories(context, extra_contexts)
     context = context.resolve()
@@ -38,7 +41,12 @@ def pack(
     try:
         with tarfile.open(fileobj=file, mode="w", format=tarfile.PAX_FORMAT) as tar:
             ignore_file = ignore_file_of(context, str(extra or dockerfile))
-            for path in included(context, ignore_file) if extra else members(context, dockerfile):
+            paths = (
+                included(context, ignore_file, (), withheld)
+                if extra
+                else members(context, dockerfile, withheld)
+            )
+            for path in paths:
                 add_to_archive(tar, path, path.relative_to(context).as_posix())
             if extra is not None:
                 _add_file(tar, dockerfile, user_files.read(extra, MAX_DOCKERFILE))
@@ -46,7 +54,7 @@ def pack(
                 _add_file(tar, f"{dockerfile}.dockerignore", f"{dockerfile}*".encode())
             for folder, given in extra_contexts:
                 source = given.resolve()
-                for path in (source, *members(source, "")):
+                for path in (source, *members(source, "", withheld)):
                     add_to_archive(tar, path, (folder / path.relative_to(source)).as_posix())
         file.seek(0)
     except BaseException:

@@ -78,12 +78,16 @@ class LocalContext:
     """A build context on this machine, with its additional contexts."""
 
     def __init__(
-        self, context: Path, dockerfile: str, extra_contexts: Sequence[tuple[str, Path]] = ()
+        self,
+        context: Path,
+        dockerfile: str,
+        extra_contexts: Sequence[tuple[str, Path]] = (),
+        withheld: Collection[Path] = (),
     ) -> None:
         """List and hash the files of the build context. This blocks, and raises Invalid if a file cannot be read.
 
         `extra_contexts` lists the additional build contexts as (folder, local path). The node that builds the image
-        keeps a copy of each one in that folder."""
+        keeps a copy of each one in that folder. No context gets the `withheld` paths."""
         folders = [(MAIN, context.resolve(), ignore_file_of(context.resolve(), dockerfile))]
         folders += [
             (folder, source.resolve(), ignore_file_of(source, "")) for folder, source in extra_contexts
@@ -100,9 +104,8 @@ class LocalContext:
         try:
             for folder, source, ignore_file in folders:
                 root = self._paths[folder] = str(source)
-                self._paths |= {
-                    f"{folder}/{name}": f"{root}/{name}" for name in included_names(source, ignore_file)
-                }
+                names = included_names(source, ignore_file, (), withheld)
+                self._paths |= {f"{folder}/{name}": f"{root}/{name}" for name in names}
             self._listing = scan(self._paths.items(), partial(self._digest, known.digest))
         except OSError as error:
             raise _unreadable(error) from error

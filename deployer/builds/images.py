@@ -3,13 +3,14 @@
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
-from compose.builds import Build, in_order
+from compose.builds import Build, group_equal, in_order, merge_names
 from compose.convert import StackSpecs
 from deployer import credentials
 from deployer.builds.kept_listings import KeptListings
 from deployer.builds.output_tail import OutputTail
 from deployer.builds.parallel import run_builds
 from deployer.builds.prefetch import Prefetch
+from deployer.builds.secret_files import explain_missing_source, locate_secrets, refuse_unfiltered_secrets
 from deployer.builds.source_digests import digest_own_sources
 from deployer.builds.submit import build_on, request_for
 from deployer.events import (
@@ -52,6 +53,7 @@ async def build_images(
 ) -> Mapping[str, str]:
     """Build each image once, by default on the manager's node, and return the digests by image name.
 
+    Builds that differ only in their names run as one, which reports its progress under the first image.
     `git_stack` is the stack whose git settings decide whether the builds run in a sandbox. With `for_deploy`, the
     images are removed once no release needs them, and the nodes that will run `services` fetch layers early.
     The builds' secrets and the `confidential` values are masked in the output.
@@ -59,6 +61,7 @@ async def build_images(
     if not builds:
         return {}
     auths = credentials.registry_auths(lambda text: on_event(Notice(text))) if logins is None else logins
+    groups = {group[0].image: group for group in group_equal(builds)}
     # A batch matters only if several builds bypass the cache.
     batch = RandomIds().new_id() if sum(build.no_cache for build in builds) > 1 else ""
     digests: dict[str, str] = {}
@@ -68,9 +71,13 @@ async def build_images(
 
     async def run(build: Build) -> None:
         tail, text = OutputTail(), BuildText()
-        prefetch = Prefetch(client, services, build.image, node)
+        images = [member.image for member in groups[build.image]]
+        prefetch = Prefetch(client, services, images, node)
+        missing_sources: list[str] = []
 
         def on_progress(event: BuildEvent) -> None:
+            if event.missing_source:
+                missing_sources.append(event.missing_source)
             event = _masked(event, masker)
             tail.add(event)
             lines = text.format(event)
@@ -103,22 +110,27 @@ async def build_images(
         )
         meter = TransferMeter(lambda amount: on_event(Uploading(amount, build.image)))
         try:
-            built = await build_on(client, request, node, on_progress, auths, kept, on_layers, meter)
+            refuse_unfiltered_secrets(build)
+            built = await build_on(
+                client, request, node, on_progress, auths, kept, on_layers, meter, locate_secrets(build)
+            )
         except Outage:
             on_progress(BuildEvent(kind="output", text="interrupted"))
             raise  # the build is not at fault
         except PyswarmError as error:
             output = "".join(f"\n  {line}" for line in tail.lines())
-            cause = masker.mask_text(str(error))
+            explanations = (explain_missing_source(build, source) for source in missing_sources)
+            cause = masker.mask_text(". ".join((str(error), *filter(None, explanations))))
             failure = reworded(error, f"services.{build.service}.build: {cause}{output}")
             failure.error_code = "build-failed"
             raise failure from None
         digests.update(built["digests"])
         image_ids.update((name, built["id"]) for name in built["digests"])
-        on_event(BuildFinished(build.image, sources))
+        for image in images:
+            on_event(BuildFinished(image, sources))
 
     try:
-        await run_builds(builds, run)
+        await run_builds([merge_names(group) for group in groups.values()], run)
     finally:
         await prefetches.end()  # the nodes go on
     return digests

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from deployer.builds.context_sync import LocalContext
 
-_Key = tuple[Path, str, tuple[tuple[str, Path], ...]]
+_Key = tuple[Path, str, tuple[tuple[str, Path], ...], frozenset[Path]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,15 +36,15 @@ class KeptListings:
         self._kept.clear()
 
     async def context(
-        self, directory: Path, dockerfile: str, extra: Sequence[tuple[str, Path]]
+        self, directory: Path, dockerfile: str, extra: Sequence[tuple[str, Path]], withheld: Collection[Path]
     ) -> LocalContext:
-        key = directory.resolve(), dockerfile, tuple(extra)
+        key = directory.resolve(), dockerfile, tuple(extra), frozenset(withheld)
         async with self._listing:  # the builds of a project often share a context
             kept = self._kept.pop(key, None)
             context = kept and await asyncio.to_thread(kept.context.updated, kept.changed | kept.unwatched)
             if kept and context:
                 self._kept[key] = _Kept(context, kept.unwatched)
             else:
-                context = await asyncio.to_thread(LocalContext, directory, dockerfile, extra)
+                context = await asyncio.to_thread(LocalContext, directory, dockerfile, extra, withheld)
                 self._kept[key] = _Kept(context, context.paths_named(self._is_unwatched))
             return context

@@ -19,9 +19,11 @@ MAX_NODES = 8
 class Prefetch:
     """Belongs to one build. A node that fails gets the layers with the image."""
 
-    def __init__(self, client: Client, specs: Sequence[ServiceSpec], image: str, build_node: str) -> None:
+    def __init__(
+        self, client: Client, specs: Sequence[ServiceSpec], images: Sequence[str], build_node: str
+    ) -> None:
         self._client = client
-        self._users = [spec for spec in specs if tagged(spec.task.container.image) == tagged(image)]
+        self._users = [spec for spec in specs if tagged(spec.task.container.image) in map(tagged, images)]
         self._build_node = build_node
         self._choosing = asyncio.Lock()
         self._nodes: Sequence[str] | None = None

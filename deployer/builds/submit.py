@@ -4,7 +4,7 @@ machine."""
 import asyncio
 import os
 import sys
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -23,6 +23,7 @@ lazy from compose.builds import Build
 lazy from deployer.builds import context_archive
 lazy from deployer.builds.context_archive import read_chunks
 lazy from deployer.builds.kept_listings import KeptListings
+lazy from deployer.builds.secret_files import locate_secrets
 lazy from pyswarm.client import Client
 
 
@@ -70,10 +71,11 @@ async def build_on(
     listings: KeptListings | None = None,
     on_layers: node_client.ProgressCallback = lambda _: None,
     meter: TransferMeter | None = None,
+    withheld: Collection[Path] = (),
 ) -> Built:
     """Build an image on a node. The build context is a local directory, standard input ("-") or a URL.
 
-    `logins` holds the registry credentials for the build.
+    `logins` holds the registry credentials for the build. The `withheld` paths are not sent.
     """
 
     async def on_build(event: BuildEvent) -> None:
@@ -98,11 +100,11 @@ async def build_on(
     extra_contexts = [(locations[name], folder) for name, folder in folders.items()]
     if is_local:
         built = await _build_from_mirror(
-            client, request, extra_contexts, node, on_build, listings, on_layers, meter
+            client, request, extra_contexts, withheld, node, on_build, listings, on_layers, meter
         )
         if built is not None:
             return built
-    file, name = _pack_context(request, extra_contexts)
+    file, name = _pack_context(request, extra_contexts, withheld)
     with file:
         question = replace(request, context="-", dockerfile=name)
         return await node_client.ask(
@@ -119,6 +121,7 @@ async def _build_from_mirror(
     client: Client,
     request: BuildImage,
     extra_contexts: Sequence[tuple[str, Path]],
+    withheld: Collection[Path],
     node: str,
     on_build: node_client.BuildCallback,
     listings: KeptListings | None,
@@ -130,7 +133,7 @@ async def _build_from_mirror(
     Returns None if the context must be sent as an archive instead: it has devices, named pipes or too many files, or
     the leader refuses the mirror, because the build runs in a sandbox.
     """
-    context, name, text = await _list_context(request, extra_contexts, listings)
+    context, name, text = await _list_context(request, extra_contexts, withheld, listings)
     if not text or not context.can_be_mirrored:
         return None
     question = replace(request, context="-", dockerfile=name, dockerfile_inline=text, mirror=context.name)
@@ -150,7 +153,10 @@ async def _build_from_mirror(
 
 
 async def _list_context(
-    request: BuildImage, extra_contexts: Sequence[tuple[str, Path]], listings: KeptListings | None
+    request: BuildImage,
+    extra_contexts: Sequence[tuple[str, Path]],
+    withheld: Collection[Path],
+    listings: KeptListings | None,
 ) -> tuple[LocalContext, str, str]:
     """Return a local context's listing, with the name and the text of its Dockerfile."""
     context_dir = Path(request.context)
@@ -159,7 +165,7 @@ async def _list_context(
     path = str(outside) if outside else name
     text = request.dockerfile_inline or dockerfile_text(context_dir, path)
     list_files = listings.context if listings else partial(asyncio.to_thread, LocalContext)
-    return await list_files(context_dir, path, extra_contexts), name, text
+    return await list_files(context_dir, path, extra_contexts, withheld), name, text
 
 
 async def list_sources(build: Build, listings: KeptListings | None) -> tuple[str, dict[str, Listing]]:
@@ -168,7 +174,7 @@ async def list_sources(build: Build, listings: KeptListings | None) -> tuple[str
     folders = {
         name: (f"{PACKED}/{n}", path) for n, (name, path) in enumerate(_local_folders(request).items())
     }
-    context, _, text = await _list_context(request, list(folders.values()), listings)
+    context, _, text = await _list_context(request, list(folders.values()), locate_secrets(build), listings)
     additional = {name: context.list_folder(folder) for name, (folder, _) in folders.items()}
     return text, {"": context.list_folder(MAIN), **additional}
 
@@ -198,13 +204,15 @@ def _agent(entry: str) -> str:
     return f"{id}={','.join(str(Path(path).expanduser().absolute()) for path in paths.split(','))}"
 
 
-def _pack_context(request: BuildImage, extra_contexts: Sequence[tuple[str, Path]]) -> tuple[IO[bytes], str]:
+def _pack_context(
+    request: BuildImage, extra_contexts: Sequence[tuple[str, Path]], withheld: Collection[Path]
+) -> tuple[IO[bytes], str]:
     """Return the archive to send, and the Dockerfile's name in it."""
     context, dockerfile = request.context, request.dockerfile
     if context == "-":
         return context_archive.pack_stream(sys.stdin.buffer, dockerfile)
     name, outside = _dockerfile(request)
-    return context_archive.pack(Path(context), name, outside, extra_contexts), name
+    return context_archive.pack(Path(context), name, outside, extra_contexts, withheld), name
 
 
 def _dockerfile(request: BuildImage) -> tuple[str, Path | None]:

@@ -14,6 +14,7 @@ from compose.tree import Node, mapping, sequence
 from deployer import git_queries
 from deployer.binds.project_files import ProjectFiles
 from deployer.builds.context_reads import context_reads
+from deployer.builds.secret_files import is_secret
 from deployer.loading import PREVIEW_FILES
 from pyswarm import sops
 from pyswarm.errors import Invalid
@@ -101,6 +102,8 @@ def list_contexts(build: Build) -> Iterator[tuple[str, Path]]:
 
 def is_read(build: Build, real_path: str) -> bool:
     """Return whether the build's Dockerfile reads the file from one of its contexts."""
+    if is_secret(build, Path(real_path)):
+        return False
     with suppress(OSError, Invalid):  # the build reports what it cannot read or parse
         for name, context in list_contexts(build):
             if Path(real_path).is_relative_to(context):

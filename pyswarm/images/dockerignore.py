@@ -138,22 +138,31 @@ def excluded(path: str, patterns: Sequence[tuple[Pattern, bool]]) -> bool:
     return out
 
 
-def included(context: Path, ignore_file: Path | None, always: Collection[str] = ()) -> Iterator[Path]:
-    """Yield the files and directories that are not excluded or are named in `always`, each after its parents."""
-    return (context / name for name in included_names(context, ignore_file, always))
+def included(
+    context: Path, ignore_file: Path | None, always: Collection[str] = (), withheld: Collection[Path] = ()
+) -> Iterator[Path]:
+    """Yield the files and directories that are not excluded or are named in `always`, each after its parents.
+
+    `withheld` has absolute paths without links in their parents. They are left out, whatever the patterns say."""
+    return (context / name for name in included_names(context, ignore_file, always, withheld))
 
 
-def included_names(context: Path, ignore_file: Path | None, always: Collection[str] = ()) -> Iterator[str]:
+def included_names(
+    context: Path, ignore_file: Path | None, always: Collection[str] = (), withheld: Collection[Path] = ()
+) -> Iterator[str]:
     """Yield the files and directories of a build context like `included`, but as paths relative to the context."""
     patterns = patterns_in(ignore_file)
     exceptions = any(exception for _, exception in patterns)
     root = context.resolve()
+    withheld_names = {path.relative_to(root).as_posix() for path in withheld if path.is_relative_to(root)}
 
     def below(prefix: str) -> Iterator[str]:
         with listed_files.scandir(root / prefix) as listing:
             entries = sorted((entry.name, entry.is_dir(follow_symlinks=False)) for entry in listing)
         for name, is_directory in entries:
             path = prefix + name
+            if path in withheld_names:
+                continue
             wanted = path in always or not excluded(path, patterns)
             searched = is_directory and (
                 wanted or exceptions or any(each.startswith(f"{path}/") for each in always)
