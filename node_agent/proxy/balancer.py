@@ -4,8 +4,8 @@ HAProxy's own balancer cannot make this choice, because it must send every retry
 Instead, each server has an arc of a circle, in proportion to its weight, and each request is one step further along.
 """
 
-from collections.abc import Mapping
-from itertools import accumulate, pairwise
+from collections.abc import Collection, Iterator, Mapping
+from itertools import accumulate, cycle, pairwise
 
 STEPS_MAP = "steps.map"
 """Has the step of each backend that has a task."""
@@ -18,12 +18,18 @@ def step(weights: Mapping[str, int]) -> int:
     return int(_CIRCLE / (len(weights) if len(set(weights.values())) == 1 else _GOLDEN_RATIO))
 
 
-def arcs(weights: Mapping[str, int]) -> dict[str, str]:
-    """Return the entries of a backend's map from ranges of positions to server names."""
+def arcs(weights: Mapping[str, int], outdated: Collection[str]) -> dict[str, str]:
+    """Return the entries of a backend's map from ranges of positions to server names.
+
+    If only some servers are `outdated`, each name is followed by one of the other version, as in `s1:s3`."""
+    old = [name for name in weights if name in outdated]
+    new = [name for name in weights if name not in outdated]
+    partners = dict(zip(old, cycle(new))) | dict(zip(new, cycle(old)))
+    values = [f"{name}:{partners[name]}" if partners else name for name in weights]
     total = sum(weights.values())
     ends = (_CIRCLE * subtotal // total for subtotal in accumulate(weights.values()))
     return {
-        f"{start}:{end - 1}": name for name, (start, end) in zip(weights, pairwise((0, *ends)), strict=True)
+        f"{start}:{end - 1}": value for value, (start, end) in zip(values, pairwise((0, *ends)), strict=True)
     }
 
 
@@ -36,16 +42,17 @@ def start(backend: str) -> str:
     return f"set-var proc.{backend} int({1 << 16})"
 
 
-def take_turn(backend: str) -> str:
-    """Return the rule that takes a step, stores the position in `txn.turn`, and uses the server there."""
+def take_turn(backend: str, relay: str, condition: str) -> Iterator[str]:
+    """Yield the rules that take a step, store the position in `txn.turn` and its entry in `txn.tasks`, and use the
+    server there. If the entry names two servers and `condition` holds, they use the server `relay` instead."""
     position = f"str({backend}),map_str_int({STEPS_MAP}),add(proc.{backend}),mod({_CIRCLE})"
-    return _use_server(backend, f"{position},set-var(proc.{backend}),set-var(txn.turn)")
+    entry = f"{position},set-var(proc.{backend}),set-var(txn.turn),map_int({arcs_map(backend)})"
+    # The step is part of this rule, because a request that a sticky cookie has placed must not take one.
+    yield f"use-server {relay} if {{ {entry},set-var(txn.tasks) -m sub : }} {condition}"
+    yield "use-server %[var(txn.tasks),field(1,:)] if TRUE"
 
 
 def avoid_turn(backend: str) -> str:
     """Return the rule that uses the server opposite `txn.turn`: another one, unless it has most of the weight."""
-    return _use_server(backend, f"var(txn.turn),add({_CIRCLE // 2}),mod({_CIRCLE})")
-
-
-def _use_server(backend: str, position: str) -> str:
-    return f"use-server %[{position},map_int({arcs_map(backend)})] if TRUE"
+    position = f"var(txn.turn),add({_CIRCLE // 2}),mod({_CIRCLE})"
+    return f"use-server %[{position},map_int({arcs_map(backend)}),field(1,:)] if TRUE"

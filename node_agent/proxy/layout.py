@@ -44,6 +44,7 @@ class Server:
     task_id: str
     endpoint: Endpoint
     weight: int
+    outdated: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,7 +99,11 @@ class Backend:
 
     @cached_property
     def arcs(self) -> Mapping[str, str]:
-        return balancer.arcs(self.weights)
+        # A sticky visitor stays with one version anyway, and the other's answer would pin her to that one.
+        if self.site is None or self.site.route.sticky:
+            return balancer.arcs(self.weights, outdated=())
+        outdated = {server_name(slot) for slot, server in enumerate(self.slots) if server and server.outdated}
+        return balancer.arcs(self.weights, outdated)
 
 
 @dataclass(frozen=True, slots=True)
@@ -216,7 +221,7 @@ def sites_of(
                 rules.options(route, users.get(route.basic_auth, {}), private=private), service.link
             ),
             tuple(
-                Server(t.task_id, reachable[_endpoint(service, position, t)], t.weight)
+                Server(t.task_id, reachable[_endpoint(service, position, t)], t.weight, t.outdated)
                 for t in targets
                 if t.serves(position)
             ),

@@ -30,6 +30,12 @@ _SMALL_BODY = 16384
 """The size in bytes up to which a request's body is awaited, and sent on in one piece with its headers."""
 _GRPC_STATUS = "{ res.hdr(grpc-status) -m found }"
 
+STREAMED = (
+    "acl streamed req.hdr_val(content-length) gt 0",
+    "acl streamed req.hdr(transfer-encoding) -m found",
+    "acl streamed req.hdr(upgrade) -m found",
+)
+"""Matches a body or an upgrade. HAProxy can retry only a request that had arrived completely when it was sent."""
 KEEP_GRPC_STATUS = f"http-response set-status 204 if {{ fc_http_major 1 }} {{ status 200 }} {_GRPC_STATUS}"
 """The rule for a backend with gRPC tasks. A status without messages must reach the client as a single frame, so it
 crosses the relay as a response that cannot have a body. The first pass restores the 200."""
@@ -55,10 +61,7 @@ def frontend_rules(*, relay_first_requests: bool) -> Iterator[str]:
     a reused connection, even to a client's first request. The route is not yet known when these rules run.
     """
     yield "acl direct method GET HEAD OPTIONS"
-    # HAProxy can retry only a request that had arrived completely when it was sent.
-    yield "acl streamed req.hdr_val(content-length) gt 0"
-    yield "acl streamed req.hdr(transfer-encoding) -m found"
-    yield "acl streamed req.hdr(upgrade) -m found"
+    yield from STREAMED
     yield f"acl upload req.hdr_val(content-length) gt {_SMALL_BODY}"
     yield "acl upload req.hdr(transfer-encoding) -m found"
     yield from _await_small_body()

@@ -27,6 +27,8 @@ class ProxyTarget(Message):
     closed_routes: tuple[int, ...] = ()
     """The positions of the routes whose requests this task must not get, because it is outdated and may have another
     route's server on their port."""
+    outdated: bool = False
+    """Whether the task runs an earlier version of its service. Managers of 0.10.0 never set it."""
 
     def serves(self, position: int) -> bool:
         """Return whether the task may get the requests of the route at this position among its service's routes."""

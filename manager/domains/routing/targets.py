@@ -99,7 +99,7 @@ def _fit_outdated(task: OutdatedTask, target: ProxyTarget, routes: Sequence[Rout
         spoken.append(replace(route, protocol=chosen.protocol))
     if ports != [route.port or target.port for route in routes]:
         target = replace(target, route_ports=tuple(ports))
-    return _Candidate(replace(target, closed_routes=tuple(closed)), tuple(spoken), task)
+    return _Candidate(replace(target, closed_routes=tuple(closed), outdated=True), tuple(spoken), task)
 
 
 def _choose_protocols(wanted: tuple[Route, ...], candidates: Sequence[_Candidate]) -> tuple[Route, ...]:

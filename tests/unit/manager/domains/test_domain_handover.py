@@ -181,6 +181,17 @@ def test_a_domain_does_not_move_to_tasks_that_a_proxy_cannot_reach(outcome):
     assert bool(plan.puts) == (outcome == "reached")
 
 
+def test_the_proxies_learn_which_tasks_are_outdated(swarm, release):
+    def list_outdated(view):
+        return sorted(target.outdated for target in ProxyTracker(view).value.services[0].targets)
+
+    site = {"x-pyswarm": {**SITE["x-pyswarm"], "canary": {"weight": "10%"}}}
+    release("--detach", web=service(**site))
+    swarm.wait_for(lambda view: list_outdated(view) == [False] or None)
+    release("--detach", web=service(**site, environment={"VERSION": "2"}))
+    swarm.wait_for(lambda view: list_outdated(view) == [False, True] or None)
+
+
 def test_a_move_says_that_it_has_no_canary(swarm, release):
     site = service(**{"x-pyswarm": {**SITE["x-pyswarm"], "canary": {"weight": "10%"}}})
     release(web=site)
