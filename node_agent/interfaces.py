@@ -451,6 +451,10 @@ class StoragePort(Protocol):
         """Raise ProjectFileConflict if one of the task's bundles changes a file that a container has changed too."""
         ...
 
+    async def refill_volumes(self, task_id: str) -> None:
+        """Bring the unwritten volumes of a stack's task up to date with its image, just before it starts."""
+        ...
+
     async def rebind_subpaths(self, task: Task) -> None:
         """Bind the parts of volumes that a prepared task mounts again, after a volume's data was replaced."""
         ...

@@ -329,6 +329,9 @@ class FakeStorage:
     async def has_changed_file(self, volume: str) -> bool:
         return False
 
+    async def refill_volumes(self, task_id: str) -> None:
+        pass
+
     async def rebind_subpaths(self, task: Task) -> None:
         self._machine.journal.append(f"rebind {task.id}")
 

@@ -199,6 +199,8 @@ class TaskContainer:
         """Run the `pre_start` hooks, publish the ports, create the container and start its process."""
         assert self._launch is not None
         await self._record_disks()
+        if self._launch.task.spec.container.mounts or self._launch.image.volumes:
+            await self._context.storage.refill_volumes(self._id)
         if self.has_project_files:
             self.announce_run()  # A volume snapshot that overlaps these writes must be repeated.
             try:

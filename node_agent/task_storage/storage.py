@@ -89,6 +89,10 @@ class Storage:
         """Raise ProjectFileConflict if one of the task's bundles changes a file that a container has changed too."""
         await self._project.check(task, bundles)
 
+    async def refill_volumes(self, task_id: str) -> None:
+        """Bring the unwritten volumes of a stack's task up to date with its image, just before it starts."""
+        await asyncio.to_thread(self._mounts.follower.start, task_id)
+
     async def rebind_subpaths(self, task: Task) -> None:
         """Bind the parts of volumes that a prepared task mounts again, after a volume's data was replaced."""
         await in_thread(self._mounts.rebind_subpaths, task)
@@ -227,6 +231,7 @@ class Storage:
 
     def _release(self, task_id: str, keep_layer: bool) -> None:
         owner, run = self._layers.owner(task_id), self._paths.task_run(task_id)
+        self._mounts.follower.end(task_id)
         self._layers.remove_for_hook(task_id)
         last = self._layers.release(task_id)
         with suppress(FileNotFoundError):

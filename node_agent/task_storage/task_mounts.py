@@ -4,6 +4,7 @@ Mounts are made with mount(2), without a subprocess. An empty volume or `subpath
 files, unless the mount sets `nocopy`."""
 
 import asyncio
+import posixpath
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -11,6 +12,7 @@ from pathlib import Path
 from node_agent.interfaces import BindMount, BindSourceMissing, ImageConfig, Paths, shared_memory
 from node_agent.runtime.oci_spec.mounts import DEFAULT_SHM
 from node_agent.storage import confined, mounts
+from node_agent.task_storage.image_files.following import ImageFollower, Source, find_source
 from node_agent.threads import in_thread
 from node_agent.volumes.copies import VolumeCopies
 from node_agent.volumes.store import LocalVolume, VolumeStore, check_name, from_spec
@@ -19,7 +21,7 @@ from pyswarm.errors import Invalid, PyswarmError, reworded
 from pyswarm.host import presence
 from pyswarm.identity.stack_names import stack_of
 from pyswarm.objects import Task, Volume
-from pyswarm.objects.anonymous_volumes import clean_path, generated_name
+from pyswarm.objects.anonymous_volumes import clean_path, generated_name, shares_volumes
 from pyswarm.plumbing.clock import Clock
 from pyswarm.plumbing.concurrency import SingleFlight
 from pyswarm.rules.bundles.names import is_project_mount
@@ -39,6 +41,7 @@ class _Fill:
     volume: str
     subpath: str
     target: str
+    source: Source | None
 
 
 @dataclass(slots=True)
@@ -54,6 +57,7 @@ class _MountPlan:
     written: list[str] = field(default_factory=list[str])
     """The volumes in `used` that the task may write to."""
     fills: list[_Fill] = field(default_factory=list[_Fill])
+    sources: list[Source] = field(default_factory=list[Source])
 
     @property
     def owner(self) -> str:
@@ -74,6 +78,7 @@ class TaskMounts:
         self._uses = uses
         self._copies = copies
         self._clock = clock
+        self.follower = ImageFollower(paths, volumes)
         self._filling = SingleFlight[tuple[str, str], None]()
 
     async def make(
@@ -89,6 +94,8 @@ class TaskMounts:
         # A whole volume comes first, because its files may include a subpath.
         for fill in sorted(work.fills, key=lambda fill: fill.subpath):
             await self._fill_once(fill, lower)
+        if work.sources:
+            await in_thread(self.follower.prepare, task, work.sources)
         if work.mounts:
             await in_thread(self._subpaths, work)
         if task.spec.container.ipc_mode == "shareable":
@@ -96,16 +103,22 @@ class TaskMounts:
         return work.mounts
 
     async def note_mount_points(self, task: Task, binds: Sequence[BindMount]) -> None:
-        """Record which of the task's mounts lie in its anonymous volumes. Their mount points would otherwise count as
-        the task's data, and tie it to this node."""
+        """Record which of the task's mounts lie in its volumes, and which subpaths it mounts. Mount points would
+        otherwise count as the task's data, and a refill could remove them."""
+        named = {
+            clean_path(m.target): m for m in task.spec.container.mounts if m.type == "volume" and m.source
+        }
         for outer in binds:
-            name, prefix = generated_name(task.layer or task.id, outer.target), f"{outer.target}/"
-            if outer.source != str(self._volumes.data(name)):
+            anonymous = Mount(source=generated_name(task.layer or task.id, outer.target), target=outer.target)
+            mount, prefix = named.get(outer.target, anonymous), f"{outer.target}/"
+            if mount is anonymous and outer.source != str(self._volumes.data(mount.source)):
                 continue
-            if inner := [
-                bind.target.removeprefix(prefix) for bind in binds if bind.target.startswith(prefix)
-            ]:
-                await in_thread(self._volumes.note_mount_points, name, inner)
+            inner = [bind.target.removeprefix(prefix) for bind in binds if bind.target.startswith(prefix)]
+            # A file that is only read may be replaced: its reader gets the new one with its next task.
+            if mount.volume_subpath and (not mount.read_only or Path(outer.source).is_dir()):
+                inner.append(".")
+            if paths := [posixpath.normpath(posixpath.join(mount.volume_subpath, path)) for path in inner]:
+                await asyncio.to_thread(self.follower.note_mount_points, mount.source, paths)
 
     def check_binds(self, task: Task, image: ImageConfig, lower: Path) -> None:
         """Check the task's bind mounts without mounting them, and raise the error that `make` would raise.
@@ -230,10 +243,21 @@ class TaskMounts:
         work.used.append(volume.name)
         if mount.bundle or not (mount.read_only or volume.anonymous):
             work.written.append(volume.name)
-        if not mount.volume_no_copy and (mount.volume_subpath or self._volumes.needs_filling(volume.name)):
-            work.fills.append(_Fill(volume=volume.name, subpath=mount.volume_subpath, target=target))
+        if not mount.volume_no_copy:
+            self._plan_fill(work, mount, volume, target)
         options = ("rbind", "rprivate", "rro") if mount.read_only else ("rbind", "rprivate")
         return BindMount(source=str(data), target=target, options=options)
+
+    def _plan_fill(self, work: _MountPlan, mount: Mount, volume: LocalVolume, target: str) -> None:
+        subpath, source = mount.volume_subpath, None
+        # An unshared anonymous volume needs no refill: while it is unwritten, each task gets a new one.
+        # Other machines may write to external storage unseen.
+        if (mount.source or shares_volumes(work.task)) and not (subpath or volume.options):
+            named = replace(mount, source=volume.name, target=target)
+            if source := find_source(work.task, work.image.id, work.lower, named):
+                work.sources.append(source)
+        if subpath or self._volumes.needs_filling(volume.name):
+            work.fills.append(_Fill(volume=volume.name, subpath=subpath, target=target, source=source))
 
     def _open_named_volume(self, work: _MountPlan, mount: Mount) -> LocalVolume:
         """Return the mount's volume, which is created unless the cluster's record says that it has data here."""
@@ -287,8 +311,8 @@ class TaskMounts:
         def copy() -> None:
             if fill.subpath:
                 self._volumes.fill_subpath(fill.volume, fill.subpath, lower, fill.target)
-            elif self._volumes.needs_filling(fill.volume):
-                self._volumes.fill(fill.volume, lower, fill.target)
+            else:
+                self.follower.fill(fill.volume, lower, fill.target, fill.source)
 
         try:
             await self._filling.do((fill.volume, fill.subpath), lambda: asyncio.to_thread(copy))

@@ -38,7 +38,7 @@ _ORIGIN = "origin"
 is mounted. The file's mtime is the time when the volume was ready for its container.
 """
 _MOUNT_POINTS = "mount-points.json"
-"""The name of a file that lists the paths in an anonymous volume at which its container has other mounts."""
+"""The name of a file that lists the paths in a volume that containers mount, or mount over."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -235,7 +235,7 @@ class VolumeStore:
         try:
             with confined.path_in_root(lower, target, directory=True) as source:
                 durable.write(marker, b"")
-                _copy_durably(source, data)
+                copy_durably(source, data)
                 durable.remove(marker)  # if it came back, the next start would empty the volume
                 with suppress(FileNotFoundError):
                     os.utime(home / _ORIGIN)
@@ -252,7 +252,7 @@ class VolumeStore:
             confined.path_in_root(lower, target, directory=True) as source,
         ):
             if is_empty(directory):
-                _copy_durably(source, directory)
+                copy_durably(source, directory)
 
     def note_origin(self, name: str, origin: str) -> None:
         """Record which task mounts a new anonymous volume, and where, for example `web.1:/data`. Users know its restore
@@ -270,15 +270,21 @@ class VolumeStore:
             return ""
 
     def note_mount_points(self, name: str, paths: Sequence[str]) -> None:
-        """Record the relative paths in an anonymous volume at which the OCI runtime will create mount points."""
-        durable.write(self._root / name / _MOUNT_POINTS, json.dumps(paths).encode())
+        """Add relative paths in a volume that a container mounts, or mounts over."""
+        known = self.list_mount_points(name)
+        if not known.issuperset(paths):
+            durable.write(self._root / name / _MOUNT_POINTS, json.dumps(sorted(known.union(paths))).encode())
+
+    def list_mount_points(self, name: str) -> set[str]:
+        """Return the paths from `note_mount_points`, and the directories that lead to them."""
+        paths = map(Path, json_records.read(self._root / name / _MOUNT_POINTS, tuple[str, ...]) or ())
+        return {str(step) for path in paths for step in (path, *path.parents)}
 
     def _changed_by_mounting(self, name: str) -> list[Path]:
         """Return an anonymous volume's mount points, and the directories that lead to them."""
         if not self.get(name).anonymous:  # a volume that was kept may have other mounts by now
             return []
-        paths = map(Path, json_records.read(self._root / name / _MOUNT_POINTS, tuple[str, ...]) or ())
-        return sorted({self.data(name) / step for path in paths for step in (path, *path.parents)})
+        return sorted(self.data(name) / path for path in self.list_mount_points(name))
 
     def holds_data(self, name: str) -> bool:
         """Return whether the volume has data on this node's disk. An anonymous volume that holds only mount points and
@@ -435,7 +441,8 @@ def _with_address(name: str, device: str, options: str) -> str:
 # ----------------------------------------------------------------------------------------- deleting
 
 
-def _copy_durably(source: Path, target: Path) -> None:
+def copy_durably(source: Path, target: Path) -> None:
+    """Copy a tree into a directory, and sync the copy."""
     copy_tree(source, target)
     durable.sync_each(partial(confined.sync, target), (name for name, _ in confined.walk(target)))
     durable.sync(target)

@@ -145,6 +145,10 @@ KEEPS_OFF_FOREIGN_DATA = _rule(
     "It does not begin to write to another stack's data unasked", SWARM, STACK, COMPOSE
 )
 
+VOLUMES_FOLLOW_IMAGE = _rule(
+    "In a stack, a volume that holds only its image's files gets those of each new image", SWARM, STACK
+)
+
 HAS_REVISIONS = _rule("Its stack's history records its changes", SWARM, STACK)
 
 

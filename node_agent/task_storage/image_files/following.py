@@ -1,0 +1,188 @@
+"""Decides which image a volume follows: that of the newest task of its service that runs on this node. Blocking.
+
+The volume's service is the one that has filled it, unless another one takes over: see `_takes_over`."""
+
+import json
+import logging
+import threading
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import asdict, dataclass, replace
+from pathlib import Path
+from weakref import WeakValueDictionary
+
+from node_agent.interfaces import Paths
+from node_agent.storage import confined
+from node_agent.task_storage.image_files.refill import ImageFiles, VolumeWritten
+from node_agent.volumes.store import VolumeStore, is_empty
+from pyswarm.errors import Invalid
+from pyswarm.host import durable, json_records
+from pyswarm.identity.one_off import ONE_OFF_LABEL
+from pyswarm.identity.stack_names import stack_of
+from pyswarm.identity.workloads import ONE_OFF, VOLUMES_FOLLOW_IMAGE, workload_of
+from pyswarm.objects import Task
+from pyswarm.specs import Mount
+
+_log = logging.getLogger(__name__)
+_SOURCE = "image-source.json"
+"""Beside a volume's data: the `Source` that it follows. Without this file, the volume is data."""
+_PREPARED, _STARTED = "sources.json", "started-sources.json"
+"""In a task's run directory: its sources, before and after its start."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Source:
+    """The directory of a task's image at which it mounts a volume."""
+
+    volume: str
+    image_id: str | None
+    """None in the record of a volume whose refill has not finished."""
+    lower: str
+    target: str
+    read_only: bool
+    stack: str
+    service: str
+    service_id: str
+    dependencies: tuple[str, ...]
+    spec_version: int
+
+
+def find_source(task: Task, image_id: str, lower: Path, mount: Mount) -> Source | None:
+    """Return what the mount's volume could follow, or None outside stacks and if the image has no files there."""
+    if not stack_of(task) or not (VOLUMES_FOLLOW_IMAGE.holds(task) or workload_of(task) is ONE_OFF):
+        return None
+    with suppress(OSError), confined.path_in_root(lower, mount.target, directory=True) as directory:
+        if not is_empty(directory):
+            return Source(
+                volume=mount.source,
+                image_id=image_id,
+                lower=str(lower),
+                target=mount.target,
+                read_only=mount.read_only,
+                stack=stack_of(task),
+                service=task.service_labels.get(ONE_OFF_LABEL, task.service_name),
+                service_id=task.service_id,
+                dependencies=task.dependencies,
+                spec_version=task.spec_version,
+            )
+    return None
+
+
+def _takes_over(source: Source, current: Source) -> bool:
+    """Return whether another service provides the files, and the current one only serves them, as a web server that
+    happened to be prepared first. No sign may speak against it, so a volume never goes back and forth."""
+    if source.stack != current.stack or current.service_id in source.dependencies:
+        return False
+    if source.read_only != current.read_only:
+        return current.read_only
+    return source.service_id in current.dependencies
+
+
+class ImageFollower:
+    """Fills this node's volumes from images, and refills them when tasks start and end."""
+
+    def __init__(self, paths: Paths, volumes: VolumeStore) -> None:
+        self._paths = paths
+        self._volumes = volumes
+        self._locks = WeakValueDictionary[str, threading.Lock]()
+        self._finding_lock = threading.Lock()
+
+    def fill(self, name: str, lower: Path, target: str, source: Source | None) -> None:
+        """Fill a volume if it is empty. With a `source`, it follows that from now on."""
+        with self._lock(name):
+            if not self._volumes.needs_filling(name):
+                return
+            durable.remove(self._source_file(name))
+            self._volumes.fill(name, lower, target)
+            if source is not None:
+                with suppress(VolumeWritten), confined.path_in_root(lower, target) as directory:
+                    self._files(name).record_fill(directory)
+                    self._write_source(source)
+
+    def note_mount_points(self, name: str, paths: Sequence[str]) -> None:
+        """Record paths in a volume that a container mounts or mounts over. A refill leaves them in place."""
+        with self._lock(name):
+            self._volumes.note_mount_points(name, paths)
+
+    def prepare(self, task: Task, sources: Sequence[Source]) -> None:
+        """Record a task's sources for its start. A one-off command has none, because its release may yet fail."""
+        if sources and VOLUMES_FOLLOW_IMAGE.holds(task):
+            directory = self._paths.task_run(task.id)
+            directory.mkdir(parents=True, exist_ok=True)
+            durable.write(directory / _PREPARED, json.dumps([asdict(source) for source in sources]).encode())
+
+    def start(self, task_id: str) -> None:
+        """Refill the volumes of a task that is about to start. Raises Invalid."""
+        directory = self._paths.task_run(task_id)
+        with suppress(FileNotFoundError):
+            durable.rename(directory / _PREPARED, directory / _STARTED)
+        for source in _read_sources(directory / _STARTED):
+            self._follow(source.volume)
+
+    def end(self, task_id: str) -> None:
+        """Let an ended task's volumes follow the remaining tasks. After a failed update, no new task may start."""
+        started = self._paths.task_run(task_id) / _STARTED
+        sources = _read_sources(started)
+        started.unlink(missing_ok=True)
+        for source in sources:
+            try:
+                self._follow(source.volume)
+            except Invalid as error:
+                _log.warning("%s", error)
+
+    def _follow(self, name: str) -> None:
+        with self._lock(name):
+            current = json_records.read(self._source_file(name), Source)
+            if current is None or (source := self._choose_source(name, current)) is None:
+                return
+            if (source.image_id, source.target) == (current.image_id, current.target):
+                return
+            try:
+                self._refill(source)
+            except BlockingIOError:
+                _log.warning("volume %s keeps an earlier image's files while one is open for writing", name)
+            except OSError as error:
+                raise Invalid(
+                    f"volume {name}: cannot copy the image's {source.target}: {error.strerror}"
+                ) from error
+
+    def _choose_source(self, name: str, current: Source) -> Source | None:
+        files = sorted((self._paths.run / "tasks").glob(f"*/{_STARTED}"))
+        running = [source for file in files for source in _read_sources(file) if source.volume == name]
+        candidates = [source for source in running if _takes_over(source, current)] or [
+            source for source in running if source.service == current.service
+        ]
+        return max(candidates, key=lambda source: source.spec_version, default=None)
+
+    def _refill(self, source: Source) -> None:
+        name = source.volume
+        if self._volumes.describe(name).options:  # it has become a mount of other storage
+            return
+        self._write_source(replace(source, image_id=None))
+        try:
+            with confined.path_in_root(source.lower, source.target, directory=True) as directory:
+                self._files(name).refill(directory)
+        except VolumeWritten as written:
+            durable.remove(self._source_file(name))
+            _log.info(
+                "volume %s no longer follows the image of %s: %s differs", name, source.service, written
+            )
+        else:
+            self._write_source(source)
+
+    def _lock(self, name: str) -> threading.Lock:
+        with self._finding_lock:
+            return self._locks.setdefault(name, threading.Lock())
+
+    def _files(self, name: str) -> ImageFiles:
+        return ImageFiles(self._volumes.data(name), self._volumes.list_mount_points(name))
+
+    def _source_file(self, name: str) -> Path:
+        return self._volumes.data(name).with_name(_SOURCE)
+
+    def _write_source(self, source: Source) -> None:
+        durable.write(self._source_file(source.volume), json.dumps(asdict(source)).encode())
+
+
+def _read_sources(file: Path) -> Sequence[Source]:
+    return json_records.read(file, list[Source]) or []
