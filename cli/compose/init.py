@@ -68,12 +68,12 @@ def init(directory: Path | None, domain: str | None) -> Result[Initialized]:
     message = f"{'Would write' if is_dry_run else 'Wrote'} {_list_files(starter)}"
     plan = starter.plan
     lead = "After these edits, run" if plan.edits else "Next, run"
-    argument = f" {shlex.quote(str(given.absolute()))}" if given else ""
+    deploy = t"`pyswarm deploy {shlex.quote(str(given.absolute()))}`" if given else t"`pyswarm deploy`"
     return Result(
         message,
         Initialized(files=[*starter.files], choices=plan.choices, edits=plan.edits),
         text="\n".join((message, *_describe_choices(plan.choices), *_describe_edits(plan.edits))),
-        notes=[] if is_dry_run else [advised(t"{lead} `pyswarm deploy{argument}`")],
+        notes=[] if is_dry_run else [advised(t"{lead} " + deploy)],
     )
 
 
