@@ -3,7 +3,7 @@
 import asyncio
 import mmap
 import os
-import shutil
+import subprocess
 from collections.abc import AsyncIterator, Callable
 from dataclasses import replace
 from itertools import count
@@ -175,7 +175,7 @@ def write_through_mmap(data: Path) -> None:
 
 
 def restore(data: Path) -> None:
-    shutil.copytree(data, data.with_name("arriving"))
+    subprocess.run(["cp", "-a", data, data.with_name("arriving")], check=True)
     mounts.exchange(data, data.with_name("arriving"))
 
 
@@ -285,3 +285,15 @@ async def test_paths_that_containers_mount_stay_in_place(shop: Shop) -> None:
     await shop.start("two")
     assert shop.files() == IMAGES["two"] | {"z.css": "1"}
     assert (shop.data / "media/cache").is_dir() and (shop.data / "gone").is_dir()
+
+
+@pytest.mark.parametrize("change", ["restore", "no record", *WRITES])
+async def test_a_volume_that_arrives_with_exactly_the_images_files_follows(shop: Shop, change: str) -> None:
+    await shop.start("one")
+    (WRITES | OTHER_DOUBTS)[change](shop.data)
+    if change in WRITES:
+        restore(shop.data)
+    arrived = shop.files()
+    await shop.start("one")
+    await shop.start("two")
+    assert shop.files() == (arrived if change in WRITES else IMAGES["two"])

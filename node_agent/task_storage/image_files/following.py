@@ -117,6 +117,7 @@ class ImageFollower:
         with suppress(FileNotFoundError):
             durable.rename(directory / _PREPARED, directory / _STARTED)
         for source in _read_sources(directory / _STARTED):
+            self._adopt(source)
             self._follow(source.volume)
 
     def end(self, task_id: str) -> None:
@@ -129,6 +130,18 @@ class ImageFollower:
                 self._follow(source.volume)
             except Invalid as error:
                 _log.warning("%s", error)
+
+    def _adopt(self, source: Source) -> None:
+        """Let a volume without a record, such as one that was moved here, follow if it has just this image's files."""
+        name = source.volume
+        with self._lock(name), suppress(VolumeWritten, OSError):
+            files = self._files(name)
+            if self._source_file(name).exists() and files.has_record():
+                return
+            with confined.path_in_root(source.lower, source.target, directory=True) as directory:
+                if files.resembles(directory):
+                    files.record_fill(directory)
+                    self._write_source(source)
 
     def _follow(self, name: str) -> None:
         with self._lock(name):

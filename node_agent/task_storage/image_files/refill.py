@@ -22,6 +22,7 @@ from node_agent.volumes.store import copy_durably, remove_tree
 from pyswarm.host import durable, json_records
 
 _identify = attrgetter("st_ino", "st_mode", "st_uid", "st_gid", "st_size", "st_mtime_ns")
+_outline = attrgetter("st_mode", "st_size", "st_mtime_ns")
 
 
 class VolumeWritten(Exception):
@@ -49,8 +50,23 @@ class ImageFiles:
         self._staged = data.with_name("refill")
 
     def record_fill(self, source: Path) -> None:
-        """Record that the volume has just been filled from the directory `source`."""
+        """Record that the volume has exactly the files of the directory `source`."""
         self._settle(_describe(source))
+
+    def has_record(self) -> bool:
+        """Return whether there is a record of this very directory, which a move or a restore replaces."""
+        record = json_records.read(self._record, _Record)
+        return record is not None and record.inode == self._data.stat().st_ino
+
+    def resembles(self, source: Path) -> bool:
+        """Return whether the volume has the names, sizes and times of `source`. It stops at the first difference."""
+        count = 0
+        for name, status in confined.walk(self._data):
+            with _located(source, name) as path:
+                if not stat.S_ISDIR(status.st_mode) and _outline(path.lstat()) != _outline(status):
+                    return False
+            count += 1
+        return count == sum(1 for _ in confined.walk(source))
 
     def refill(self, source: Path) -> None:
         """Replace the files with those of `source`. Raises BlockingIOError if one is open for writing."""
