@@ -16,7 +16,7 @@ from node_agent.command_exchange import on
 from pyswarm.api import BuildEvent
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Invalid
-from tests.unit.deployer.test_context_sync import Node
+from tests.unit.deployer.mirroring_node import Node
 from tests.unit.node_link import NodeLink
 
 COMPOSE = """
