@@ -370,19 +370,21 @@ async def _conclude_accepted(
     client: Client, stack: Stack, response: DeployResponse, waited: bool
 ) -> Result[ChangedStack]:
     """Print the closing lines for `--detach` and `--quiet`."""
-    revision = response.stack_revision
+    revision, changed = response.stack_revision, _deploys_changes(response)
     if not waited and revision is not None and revision.state == "pre_deploy":
         first = "a checkpoint" if is_at_checkpoint(revision) else "its pre_deploy commands"
         click.echo(f"Revision {revision.number} of {stack.name} starts with {first}")
-    elif not (_deploys_changes(response) if waited else changes_anything(response.actions)):
+    elif not changed:
         click.echo(f"Stack {stack.name} is up to date")
-        if revision and _deploys_changes(response):
-            warn(f"note: revision {revision.number}, which has these settings, is still being deployed")
+    elif revision and not waited and not changes_anything(response.actions):
+        click.echo(f"Stack {stack.name} is up to date")
+        warn(f"note: revision {revision.number}, which has these settings, is still being deployed")
     specs = stack.specs.services
     if stack.preview:  # its domains are not those in the files
         specs = [service.spec for service in await client.services([stack_filter(stack.name)])]
     await show_addresses(client, specs, wait=waited, known_notes=response.known_notes)
-    headline = f"{stack.name} is {'deployed' if waited else 'being deployed'}"
+    progress = "deployed" if waited else "being deployed"
+    headline = f"{stack.name} is {progress if changed else 'up to date'}"
     return await conclude_briefly(
         client, stack.name, headline, revision=revision and revision.number, quiet=True
     )

@@ -43,6 +43,7 @@ def test_a_rollout_in_progress_is_not_up_to_date(swarm, release, held):
     assert "is still being deployed" in swarm("stack", "deploy", "-d", "shop").stderr
     assert "is deployed (revision 2)" in swarm("stack", "deploy", "shop").output
     assert "is up to date (revision 2)" in swarm("stack", "deploy", "shop").output
+    assert '"message": "shop is up to date"' in swarm("stack", "deploy", "-d", "--format=json", "shop").stdout
 
 
 async def test_another_release_waits_for_its_turn(swarm, project, held):
