@@ -20,8 +20,7 @@ from pyswarm.next_steps import advised
 from pyswarm.plumbing.printable import plain
 lazy from compose.errors import ComposeErrors
 lazy from compose.start import DEFAULT_FILES, locate_project
-lazy from compose.starter.edits import Edit
-lazy from compose.starter.plan import Choice
+lazy from compose.starter.plan import Choice, Edit
 lazy from compose.starter.writing import Starter, prepare_starter
 lazy from pyswarm.rules.domains.syntax import canonical_host, is_plain_host
 

@@ -36,13 +36,15 @@ class File:
 
 
 class Line:
-    """A regular expression matches in the given files, or else in the sources."""
+    """A regular expression matches in the given files, or else in the sources.
 
-    def __init__(self, pattern: str, *files: str) -> None:
-        self.pattern, self.files = pattern, files
+    With `beside`, only files count in which that expression matches too."""
+
+    def __init__(self, pattern: str, *files: str, beside: str = "") -> None:
+        self.pattern, self.files, self.beside = pattern, files, beside
 
     def find(self, code: Code) -> Iterator[Evidence]:
-        return code.tree.search(self.files or code.sources, self.pattern)
+        return code.tree.search(self.files or code.sources, self.pattern, self.beside)
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,8 +8,16 @@ from dataclasses import dataclass
 from compose.starter.source_tree import Evidence, SourceTree
 from pyswarm.errors import Invalid
 
-_WRAPPER = r"^(?:(?:uv|poetry) run|npx|pnpm exec) (?!-)"
-"""These only put the project's programs on the PATH, as the image does."""
+_REWRITES = {
+    r"(^|(?<=&& ))((uv|poetry) run|npx|pnpm exec) (?!-)": "",  # the image has the project's programs on its PATH
+    r"(cross-env )?NODE_ENV=\w+ (?!\w+=)| --env-file[= ]\S+": "",  # the Compose file sets the variables
+    r"^nodemon (?=\S+js$)": "node ",
+}
+_BUILD_STEP = re.compile(
+    r"""\s*(?P<step>[^&;|'"]*(collectstatic|compile|prisma generate|(npm|yarn|pnpm)( run)? (build|s?[ac]ss))"""
+    r"""[^&;|'"]*?)\s*(&&|;)\s*"""
+)
+"""Matches a command that writes among the code, with the operator that leads to the next."""
 _SCRIPT_CALL = re.compile(r"(?:npm|pnpm|yarn)(?: run)? (?P<name>[\w:.-]+)")
 _SHELL_SYNTAX = re.compile(r"[$&|;<>*?`~#\n]|^\w+=")
 _PORT = re.compile(r"\$PORT\b|\$\{PORT(:?-\d+)?}")
@@ -19,6 +27,8 @@ _PORT = re.compile(r"\$PORT\b|\$\{PORT(:?-\d+)?}")
 class Command:
     line: str
     source: Evidence
+    build_steps: Sequence[str] = ()
+    """The parts of the original line that the build runs instead."""
 
 
 def read_procfile(tree: SourceTree) -> dict[str, Command]:
@@ -39,7 +49,17 @@ def resolve_scripts(line: str, scripts: Mapping[str, str]) -> str:
         if f"pre{name}" in scripts or f"post{name}" in scripts or "npm_" in scripts[name]:
             return f"npm run {name}"  # npm runs the hooks and sets its variables, and every image of Node.js has it
         line = remaining.pop(name)
-    return re.sub(_WRAPPER, "", line.strip())
+    return line.strip()
+
+
+def adapt_to_image(line: str, scripts: Mapping[str, str]) -> tuple[str, Sequence[str]]:
+    """Return the command for a new image, and its steps that belong into the build, as the code is read-only later."""
+    line = resolve_scripts(line, scripts)
+    steps = [match["step"] for match in _BUILD_STEP.finditer(line)]
+    line = resolve_scripts(_BUILD_STEP.sub(" ", line), scripts)
+    for pattern, replacement in _REWRITES.items():
+        line = re.sub(pattern, replacement, line)
+    return line, steps
 
 
 def split_command(command: Command, port: int) -> Sequence[str]:

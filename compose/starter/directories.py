@@ -2,41 +2,61 @@
 unnoticed in a container, which the next deploy replaces."""
 
 import posixpath
+import re
 from collections.abc import Iterator, Mapping, Sequence
+from pathlib import PurePosixPath
 
 from compose.starter.clues import Code, File, Line, fill, select
 from compose.starter.rows import Directory
 from compose.starter.source_tree import Evidence
 
-_PATH_WORDS = r"(?i:dest|join|resolve|path|folder|dir|static|save|create)"
-_UPLOADS = Line(
-    rf"""{_PATH_WORDS}.{{0,80}}?((?P<above>["'](public|static)["']) *[,/] *)?"""
-    r"""["'`](\./|(\.\./)+)?(?P<path>([\w-]+/)*uploads)/?["'`]"""
+_EXISTING_UPLOADS = File("uploads", "*/uploads", "*/*/uploads")
+_NAMES_UPLOADS = Line(
+    r"""^(?=.*uploads)(?=.*(?i:dest|join|resolve|path|folder|dir|static|save|create))(?P<text>.*)"""
 )
-_LOGS = Line(r"""["'`](\./)?(?P<name>logs?|tmp)/|(?i:mkdir|makedirs|join).{0,40}["'](?P<bare>logs|tmp)["']""")
+_JOINED_PATH = re.compile(
+    r"""(?P<beside_file>__dirname *[,+] *)?(?P<parts>(["'][\w./-]+["'] *[,/+] *){0,4}["'`][\w./-]*\buploads/?["'`])"""
+)
+_LOGS = Line(r"""["'`](\./)?(?P<name>logs?)(/[\w.%-]+\.log|["'`](?=\)))""", beside="ogg|mkdir|makedirs")
 
 
 def find_data(rows: Sequence[Directory], code: Code) -> Mapping[str, Evidence]:
-    """Return the directories that need a volume, relative to the project."""
+    """Return the directories that need a volume. A relative path is in the project."""
     found = {posixpath.normpath(fill(row.path, place, code.tree)): place for row, place in select(rows, code)}
-    for path, place in _find_uploads(code):
-        holds_code = any(code.tree.find_paths(f"{path}/{pattern}") for pattern in code.sources)
-        if not holds_code and not any(f"{path}/".startswith(f"{known}/") for known in found):
+    sources = (PurePosixPath(place.file) for place in File(*code.sources).find(code))
+    with_code = {directory for path in sources for directory in path.parents}
+    for path, place in _find_uploads(code).items():
+        directory = PurePosixPath(path)
+        if directory not in with_code and not any(
+            str(above) in found for above in (directory, *directory.parents)
+        ):
             found[path] = place
     return found
 
 
-def _find_uploads(code: Code) -> Iterator[tuple[str, Evidence]]:
+def _find_uploads(code: Code) -> dict[str, Evidence]:
     """A directory that the project has is more certain than a name in its code."""
-    existing = [place for place in File("**/uploads").find(code) if (code.tree.root / place.file).is_dir()]
-    if code.sources and existing:
-        yield from ((place.file, place) for place in existing)
-    for place in _UPLOADS.find(code):
-        path = posixpath.join(place.groups["above"].strip("\"'"), place.groups["path"])
-        if not any(f"/{known.file}".endswith(f"/{path}") for known in existing):
-            yield path, place
+    existing = {
+        place.file: place for place in _EXISTING_UPLOADS.find(code) if (code.tree.root / place.file).is_dir()
+    }
+    named: dict[str, Evidence] = {}
+    for place in _NAMES_UPLOADS.find(code):
+        for path in _read_paths(place):
+            if not any(f"/{known}".endswith(f"/{path}") for known in existing):
+                named.setdefault(path, place)
+    return existing | named
 
 
-def find_scratch(code: Code) -> Sequence[str]:
-    """Return the directories for logs and temporary files."""
-    return sorted({place.groups["name"] or place.groups["bare"] for place in _LOGS.find(code)})
+def _read_paths(line: Evidence) -> Iterator[str]:
+    """Yield the directories that a line names, as in `path.join(__dirname, "..", "uploads")`, but not its URLs."""
+    for match in _JOINED_PATH.finditer(line.groups["text"]):
+        start = [posixpath.dirname(line.file) or "."] if match["beside_file"] else []
+        path = posixpath.normpath(
+            "/".join((*start, *re.findall(r"""["'`]([\w./-]+)["'`]""", match["parts"])))
+        )
+        if re.match(r"\w|/(tmp|var|srv|data|app)/", path):
+            yield path.removeprefix("/app/")
+
+
+def find_logs(code: Code) -> dict[str, Evidence]:
+    return {place.groups["name"]: place for place in _LOGS.find(code)}

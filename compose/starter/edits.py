@@ -1,15 +1,19 @@
 """Finds the lines of an app that have to change before it works in production."""
 
-from collections.abc import Collection, Iterable, Sequence
-from dataclasses import dataclass
+import re
+from collections.abc import Iterable, Iterator, Mapping
 
 from compose.starter.clues import Code, Line, Uses, match_all
-from compose.starter.rows import Driver, EditRule, Store
-from compose.starter.variables import find_read_names, reads_address
+from compose.starter.commands import Command
+from compose.starter.plan import Edit
+from compose.starter.recognition import App
+from compose.starter.rows import SQLITE_DIRECTORY, Driver, EditRule, Store
+from compose.starter.source_tree import Evidence
+from compose.starter.variables import reads_address
 
-_WITH_POSTGRESQL = EditRule(
-    Line(r"ssl_require *= *True|sslmode\W{1,4}require|\bssl: *(true|\{)"),
-    "The stack's PostgreSQL has no TLS, because only the stack's private network reaches it. Remove this demand.",
+_WITH_DATABASE = EditRule(
+    Line(r"ssl(_require *= *True|mode\W{1,4}require|: *(true|\{))", beside="DATABASE|Pool|[Pp]ostgres"),
+    "The stack's database has no TLS, because nothing outside the stack reaches it. Do not demand it.",
 )
 _WITHOUT_DOMAIN = EditRule(
     Line(r"SECURE_SSL_REDIRECT *= *True|force_ssl *= *true"),
@@ -21,40 +25,61 @@ _OTHER_DATABASE = EditRule(
     ),
     "The Compose file has no MySQL or MongoDB. If the app needs one, add a service, and give the app its address.",
 )
-
-
-@dataclass(frozen=True, slots=True)
-class Edit:
-    """It does not quote the line, which may hold a password."""
-
-    file: str
-    line: int | None
-    advice: str
-    code: str | None = None
+_UNFIT_COMMANDS = {
+    r"\brunserver\b|\bflask run\b|--reload\b": "This is a server for development. Start one for production instead.",
+    r"\b(bun|deno) ": "The image has only Node.js. Start the app with it, or change the Dockerfile's base images.",
+    r"^streamlit (?!.*port)": "Streamlit does not read PORT. Add --server.port $PORT.",
+}
 
 
 def find_edits(
-    rules: Sequence[EditRule], drivers: Collection[Driver], code: Code, *, has_domain: bool
-) -> Sequence[Edit]:
-    general = [_OTHER_DATABASE, *([] if has_domain else [_WITHOUT_DOMAIN])]
-    if any(driver.store is Store.POSTGRESQL for driver in drivers):
-        general.append(_WITH_POSTGRESQL)
-    edits = [edit for rule in (*rules, *general) for edit in _apply(rule, code)]
-    read_names = find_read_names(code)
-    for driver in drivers:
-        if not reads_address(driver.store, read_names):
-            edits += next(filter(None, (_apply(rule, code) for rule in driver.edits)), ())
+    app: App, drivers: Mapping[Driver, Evidence], commands: Iterable[Command], *, has_domain: bool
+) -> list[Edit]:
+    rules = [*app.runtime.edits, _OTHER_DATABASE]
+    if not has_domain:
+        rules.append(_WITHOUT_DOMAIN)
+    if any(driver.store is not Store.REDIS for driver in drivers):
+        rules.append(_WITH_DATABASE)
+    edits = [
+        Edit(place.file, place.line, rule.advice, rule.code)
+        for rule in rules
+        for place in _find(rule, app.code)
+    ]
+    for driver, place in drivers.items():
+        if driver.edits and not reads_address(driver.store, app.read_variables):
+            edits += _connect(driver, place, app.code)
+    if not app.dockerfile:
+        edits += _check_commands(commands)
     edits = sorted(dict.fromkeys(edits), key=lambda edit: (edit.file, edit.line or 0))
-    return [*edits, *_find_missing_imports(edits, code)]
+    return [*edits, *_find_missing_imports(edits, app.code)]
 
 
-def _apply(rule: EditRule, code: Code) -> list[Edit]:
-    if match_all(rule.when, code) is None:
-        return []
-    return [Edit(place.file, place.line, rule.advice, rule.code) for place in rule.place.find(code)]
+def _find(rule: EditRule, code: Code) -> list[Evidence]:
+    return [*rule.place.find(code)] if match_all(rule.when, code) else []
 
 
-def _find_missing_imports(edits: Iterable[Edit], code: Code) -> Iterable[Edit]:
+def _connect(driver: Driver, declared: Evidence, code: Code) -> list[Edit]:
+    """Return the edits for an app that reads none of a store's variables."""
+    for rule in driver.edits:
+        places = _find(rule, code)
+        if len({place.groups.get("database") for place in places}) > 1:
+            advice = f"Only files in {SQLITE_DIRECTORY} last. In production, give each database a path there."
+            return [Edit(place.file, place.line, advice) for place in places]
+        if places:
+            return [Edit(place.file, place.line, rule.advice, rule.code) for place in places]
+    advice = f"No line seems to read {driver.store.variable}. Make the app connect to {driver.store} with it."
+    return [Edit(declared.file, declared.line, advice)]
+
+
+def _check_commands(commands: Iterable[Command]) -> Iterator[Edit]:
+    """The new files hold a copy of each command, so the edit is theirs."""
+    for command in commands:
+        for pattern, advice in _UNFIT_COMMANDS.items():
+            if re.search(pattern, command.line):
+                yield Edit("Dockerfile", None, f"The command from {command.source} needs a change. {advice}")
+
+
+def _find_missing_imports(edits: Iterable[Edit], code: Code) -> Iterator[Edit]:
     files = (edit.file for edit in edits if edit.file.endswith(".py") and "os." in (edit.code or ""))
     for file in dict.fromkeys(files):
         if not any(code.tree.search([file], r"^import (\w+, *)*os\b(?! as)")):

@@ -12,6 +12,8 @@ from pyswarm.images.dockerignore import DOCKERFILES, dockerfile_text
 from pyswarm.images.expansion import expand
 from pyswarm.images.instructions import Instruction, exec_form, instructions
 
+_NODE_DEBUGGER = 9229
+
 
 @dataclass(frozen=True, slots=True)
 class OwnDockerfile:
@@ -69,9 +71,10 @@ def _apply(stage: OwnDockerfile, step: Instruction, words: Sequence[str]) -> Own
             )
         case "EXPOSE":
             ports = (int(port[1]) for word in words if (port := re.fullmatch(r"(\d{1,5})(/tcp)?", word)))
-            return replace(stage, ports=[*stage.ports, *ports])
+            return replace(stage, ports=[*stage.ports, *(port for port in ports if port != _NODE_DEBUGGER)])
         case "VOLUME":
-            return replace(stage, volumes=[*stage.volumes, *(exec_form(step.arguments) or words)])
+            paths = [path for path in exec_form(step.arguments) or words if path.startswith("/")]
+            return replace(stage, volumes=[*stage.volumes, *paths])
         case "ENV" | "ARG":
             is_old_form = "=" not in words[0] and len(words) > 1
             pairs = (

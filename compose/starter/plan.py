@@ -1,11 +1,10 @@
 """What a survey decides, and the templates write out."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
-from compose.starter.edits import Edit
 from compose.starter.own_dockerfile import OwnDockerfile
-from compose.starter.rows import Framework, Installer, Store
+from compose.starter.rows import Installer, Store
 from compose.starter.variables import Variables
 
 
@@ -18,6 +17,16 @@ class Choice:
 
 
 @dataclass(frozen=True, slots=True)
+class Edit:
+    """A change that the user has to make. It does not quote the line, which may hold a password."""
+
+    file: str
+    line: int | None
+    advice: str
+    code: str | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Build:
     """The stage that installs the dependencies and builds the app."""
 
@@ -32,30 +41,30 @@ class Build:
     libraries: Sequence[str]
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class NewDockerfile:
     template: str
     build: Build | None
-    site: str | None
-    import_root: str
-    """The directory from which Python imports the app, relative to the project."""
-    writable: Sequence[str]
     excluded: Sequence[str]
     """The patterns that the project's own `.dockerignore` lacks."""
+    site: str | None = None
+    is_single_page: bool = False
+    import_root: str = "."
+    """The directory from which Python imports the app, relative to the project."""
+    writable: Sequence[str] = ()
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Plan:
     dockerfile: NewDockerfile | OwnDockerfile
-    framework: Framework | None
-    processes: Mapping[str, Sequence[str]]
-    """The first is the image's default. Its arguments are empty if the image already has them."""
-    release: Sequence[str]
+    processes: Mapping[str, Sequence[str] | None]
+    """The arguments of each service, or None for the image's own. A new Dockerfile gets those of the first."""
+    release: Sequence[str] | None = None
     port: int
     domain: str | None
-    health_path: str
-    stores: Sequence[Store]
-    volumes: Mapping[str, str]
+    health_path: str = "/"
+    stores: Sequence[Store] = ()
+    volumes: Mapping[str, str] = field(default_factory=dict[str, str])
     """Each volume's path in the app's containers."""
     variables: Variables
     ignored: Sequence[str]

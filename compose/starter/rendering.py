@@ -10,6 +10,7 @@ import yaml
 
 from compose.starter.own_dockerfile import OwnDockerfile
 from compose.starter.plan import Plan
+from compose.starter.rows import Store
 
 _IMAGES_WITH_BASH = (
     r"(debian|ubuntu|ruby|python|node|golang|php|elixir|rust|nginx|httpd|eclipse-temurin)(:|@|$)"
@@ -25,7 +26,7 @@ def render_dockerfile(plan: Plan) -> str:
 
 def render_compose_file(plan: Plan) -> str:
     own = plan.dockerfile if isinstance(plan.dockerfile, OwnDockerfile) else None
-    return _render("compose.yml", plan, own=own, probe=_choose_probe(plan))
+    return _render("compose.yml", plan, own=own, Store=Store, probe=_choose_probe(plan))
 
 
 def render_ignore_file(plan: Plan) -> str:

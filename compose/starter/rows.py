@@ -6,9 +6,10 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 
-from compose.starter.clues import Clue, Line
+from compose.starter.clues import Clue, File, Line, Without
 from compose.starter.manifests import Manifest
 from compose.starter.source_tree import SourceTree
+from pyswarm.images.dockerignore import DOCKERFILES
 
 SQLITE_DIRECTORY = "/data"
 SQLITE_FILE = f"{SQLITE_DIRECTORY}/app.db"
@@ -20,6 +21,11 @@ class Store(StrEnum):
     POSTGRESQL = "PostgreSQL"
     SQLITE = "SQLite"
     REDIS = "Redis"
+
+    @property
+    def variable(self) -> str:
+        """The usual name for its address."""
+        return "REDIS_URL" if self is Store.REDIS else "DATABASE_URL"
 
 
 def postgresql_url(scheme: str = "postgresql", suffix: str = "") -> str:
@@ -91,7 +97,15 @@ class EditRule:
     when: Sequence[Clue] = ()
 
 
-@dataclass(frozen=True, slots=True)
+UNBUILT_ASSETS = EditRule(
+    Line(r'"build"\s*:', "package.json"),
+    "The new Dockerfile does not run this script. If the app needs its result, add a stage with Node.js.",
+    when=[Without(File(*DOCKERFILES))],
+)
+"""For the languages other than Node.js."""
+
+
+@dataclass(frozen=True, slots=True, eq=False)
 class Driver:
     """A way to use a store."""
 
@@ -99,7 +113,8 @@ class Driver:
     when: Sequence[Clue]
     url: str
     edits: Sequence[EditRule] = ()
-    """They connect an app that reads none of the store's variables. The first that matches is enough."""
+    """They connect an app that reads none of the store's variables. The first that matches is enough. Its group
+    `database`, if it has one, tells SQLite's files apart."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -152,5 +167,6 @@ class Runtime:
     own_ports: Sequence[Line] = ()
     """They find the `port` of an app that opens it in its own code."""
     edits: Sequence[EditRule] = ()
+    private: Sequence[str] = ()
     ignored: Sequence[str] = ()
-    """What its builds make anew, for `.dockerignore`."""
+    """For `.dockerignore`: its files with secrets or data, and those that its builds make anew."""

@@ -14,8 +14,9 @@ from pyswarm.plumbing import user_text
 _OTHER_CODE = re.compile(
     r"node_modules|vendor|deps|_build|build|dist|out|site-packages|__pycache__|staticfiles|coverage"
     r"|tests?|__tests__|testdata|e2e|examples?|test_.*|conftest\.py|.*(_test|\.test|\.spec|\.min)\.\w+"
+    r"|(dev|development|local)(_settings)?\.py"
 )
-"""The names of directories and files that hold libraries, build results or tests."""
+"""The names of directories and files that hold libraries, build results, tests or settings for development."""
 _PLAIN_NAME = re.compile(r"[\w@][\w@.+-]*", re.ASCII)
 """Only such names are searched, so that every path can stand in a command or a Dockerfile without quotes."""
 _NO_CODE = re.compile(r"^([ \t]*(#|//|\* ).*|.{500,})$", re.MULTILINE)
@@ -58,12 +59,12 @@ class SourceTree:
             self._matches[pattern] = [*filter(matches, self._own_paths)]
         return self._matches[pattern]
 
-    def search(self, files: Sequence[str], pattern: str) -> Iterator[Evidence]:
-        """Yield the matches of a regular expression in the code of the files that match the globs."""
-        expression = re.compile(pattern, re.MULTILINE)
+    def search(self, files: Sequence[str], pattern: str, beside: str = "") -> Iterator[Evidence]:
+        """Yield the matches of a regular expression in the code of the files that match the globs and `beside`."""
+        expression, condition = re.compile(pattern, re.MULTILINE), re.compile(beside, re.MULTILINE)
         for path in dict.fromkeys(path for each in files for path in self.find_paths(each)):
             code, line, counted = self._read_code(path), 1, 0
-            for match in expression.finditer(code):
+            for match in expression.finditer(code) if condition.search(code) else ():
                 line += code.count("\n", counted, match.start())
                 counted = match.start()
                 yield Evidence(path, line, match.groupdict(""))

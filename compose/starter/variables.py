@@ -2,23 +2,39 @@
 
 import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 
 from compose.starter.clues import Code, Line
 from compose.starter.rows import PASSWORDS, SQLITE_FILE, Store
 
 _NAME = r"(?P<name>[A-Z][A-Z0-9_]+)\b"
-_READER = r"(?i:env|environ|getenv|get_env|lookupenv|config(?=\())(\.(get|fetch|str|list|url))?"
-READ = rf"""\b{_READER}[.(\[=]\s*["']?{_NAME}"""
+_READER = r"(env\w*|Env|ENV|configService|config(?=\())"
+_READ = rf"""{_READER}(\.(get\w*(<\w+>)?|fetch|str|list|url))?(\.|[(\[=]\s*["']){_NAME}"""
 """Matches how the languages and their libraries read a variable, such as `process.env.A` and `os.getenv("A")`."""
-_READS = (Line(READ), Line(rf"""["']{_NAME}["'] in os\.environ"""), Line(rf"\$\{{?{_NAME}", "Procfile"))
-_REQUIRED = Line(rf"""(environ\[|\b(env|config)\(|fetch_env!\()["']{_NAME}["'][])](?! *=)""")
-_LISTED = Line(
-    rf"^(export +)?{_NAME} *=",
-    *(f".env{end}" for end in ("", ".example", ".sample", ".local", ".production")),
+_SETTINGS_FIELD = r"^    (?P<name>[A-Za-z]\w*): [^=\n]+"
+_READS = (
+    Line(_READ),
+    Line(rf"""["']{_NAME}["'] in os\.environ"""),
+    Line(rf"^[ \t]+{_NAME}: (z|Joi|v)\.", beside="env"),
+    Line(rf"[{{,]\s*{_NAME}(?=[\w\s,]{{0,300}}\}} *= *process\.env)", beside=r"\} *= *process\.env"),
+    Line(_SETTINGS_FIELD, beside=r"\(BaseSettings\)"),
+    Line(rf"\$\{{?{_NAME}", "Procfile"),
+)
+_READS_DATABASE_URL = Line(r"dj_database_url\.config\(|env\.db(_url)?\(|django_heroku\.settings")
+_REQUIRED = (
+    Line(
+        rf"""(environ\[|\b(env|config)(\.int|\.str)?\(|fetch_env!\()["']{_NAME}["'][])](?! *=)""",
+        beside="^(import|from) ",
+    ),
+    Line(rf"{_SETTINGS_FIELD}$", beside=r"\(BaseSettings\)"),
+)
+_ASSIGNMENT = rf"""^(export +)?{_NAME} *= *["']?(?P<value>.*?)["']?( +#.*)?[ \t]*$"""
+_LISTED = Line(_ASSIGNMENT, ".env", ".env.example", ".env.sample", ".env.local", ".env.production")
+_FOR_DEVELOPMENT = (
+    r"localhost|127\.0\.0\.1|^(file|sqlite):|^(dev(elopment)?|local|test|true|secret|change.?(me|this))$"
 )
 _NEVER_PASSED = (
-    r"(\w+_)?DEBUG|FLASK_\w+|DJANGO_SETTINGS_MODULE|COMPOSE_\w+|NODE_ENV|PORT|HOST(NAME)?|PATH|HOME|USER"
+    r"(\w+_)?DEBUG|FLASK_RUN_\w+|DJANGO_SETTINGS_MODULE|COMPOSE_\w+|NODE_ENV|PORT|HOST(NAME)?|PATH|HOME|USER"
 )
 """Their values in `.env` or in the shell are for the developer's machine."""
 _FOR_BROWSERS = r"(NEXT_PUBLIC|VITE|REACT_APP|PUBLIC|GATSBY|VUE_APP)_\w+"
@@ -34,18 +50,25 @@ _ADDRESSES = {
     Store.SQLITE: f"{_DATABASE_URL}|{_SQLITE_PATH}",
     Store.REDIS: f"{_REDIS_URL}|REDIS_PASSWORD",
 }
-_SECRET_KEY = r"((DJANGO|FLASK|APP|JWT)_)?SECRET_KEY(_BASE)?|(SESSION|COOKIE|JWT|(NEXT|BETTER_)?AUTH)_SECRET"
+_OWN_SECRET = (
+    r"((DJANGO|FLASK|APP|SESSION|COOKIE|CSRF|JWT|ACCESS|REFRESH|TOKEN|AUTH|NEXTAUTH|BETTER|PAYLOAD)_)*"
+    r"SECRET(_KEY(_BASE)?)?|APP_KEY"
+)
+"""The keys that an app signs with. Others, such as STRIPE_SECRET_KEY, come from a service and cannot be made up."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Variables:
-    values: Mapping[str, str]
+    values: Mapping[str, str] = field(default_factory=dict[str, str])
     """As a Compose file has them."""
-    passed: Sequence[str]
+    passed: Sequence[str] = ()
     """Only the user knows their values."""
-    for_browsers: Sequence[str]
-    required: Collection[str]
-    """The app does not start without these, so its build steps need them too."""
+    build_arguments: Mapping[str, str | None]
+    """None if the value is passed."""
+    withheld: Sequence[str]
+    """They are not passed, because `.env` would give production their values for development."""
+    required: Collection[str] = ()
+    """The app may not load without these, so its build steps need them too."""
 
     @property
     def generated(self) -> Sequence[str]:
@@ -54,15 +77,31 @@ class Variables:
     @property
     def placeholders(self) -> Mapping[str, str]:
         """The values for build steps that load the app's settings. No real secret gets into a build."""
-        values = {**dict.fromkeys(sorted(self.required), "unused"), **self.values}
+        values = {
+            **dict.fromkeys(sorted(self.required), "1"),
+            **self.values,
+        }  # 1 is also a number and a switch
         return {
             name: re.sub(r"\$\{\w+}", "unused", value).replace(SQLITE_FILE, "/tmp/unused.db")
             for name, value in values.items()
         }
 
+    def with_values(self, values: Mapping[str, str]) -> Variables:
+        passed = [name for name in self.passed if name not in values]
+        return replace(self, values={**self.values, **values}, passed=passed)
+
+    def for_site(self) -> Variables:
+        withheld = [name for name in self.withheld if re.fullmatch(_FOR_BROWSERS, name)]
+        return Variables(build_arguments=self.build_arguments, withheld=withheld)
+
 
 def find_read_names(code: Code) -> set[str]:
-    return _find_names((*_READS, _LISTED), code)
+    names = _find_names(_READS, code)
+    return names | {"DATABASE_URL"} if any(_READS_DATABASE_URL.find(code)) else names
+
+
+def find_names_in(lines: Iterable[str]) -> set[str]:
+    return {match["name"] for line in lines for match in re.finditer(_READ, line)}
 
 
 def reads_address(store: Store, names: Iterable[str]) -> bool:
@@ -71,38 +110,52 @@ def reads_address(store: Store, names: Iterable[str]) -> bool:
 
 
 def choose_variables(
-    code: Code, also_read: Collection[str], urls: Mapping[Store, str], domain: str | None
+    code: Code, read: Collection[str], urls: Mapping[Store, str], domain: str | None
 ) -> Variables:
-    """`also_read` has the names that the framework reads, or that the app will read after its edits."""
-    usual = ["REDIS_URL" if store is Store.REDIS else "DATABASE_URL" for store in urls]
+    """`read` has the names that the app and its framework read, once the edits are made."""
+    listed = [*_LISTED.find(code)]
+    listed_names = {place.groups["name"] for place in listed}
+    names = sorted({*read, *listed_names, *(store.variable for store in urls)})
     known = _list_known_values(urls, domain)
     values: dict[str, str] = {}
-    for name in sorted({*find_read_names(code), *also_read, *usual}):
+    for name in names:
         if value := next((value for pattern, value in known.items() if re.fullmatch(pattern, name)), None):
             values[name] = value
-        elif re.fullmatch(_SECRET_KEY, name):
+        elif re.fullmatch(_OWN_SECRET, name):
             values[name] = f"${{STACK_{name}}}"
 
-    required = _find_names([_REQUIRED], code)
-    wanted = {
-        *_find_names([_LISTED], code),
-        *required,
-        *(name for name in also_read if name.endswith("_KEY")),
+    required = _find_names(_REQUIRED, code) | {name for name in read if name.endswith(("_KEY", "_SECRET"))}
+    for_browsers = {name for name in names if re.fullmatch(_FOR_BROWSERS, name)}
+    # Browsers get these values anyway, so the Compose file may hold them.
+    copied = {
+        place.groups["name"]: place.groups["value"]
+        for place in listed
+        if place.file == ".env.production" and place.groups["name"] in for_browsers
     }
-    unknown = sorted(name for name in wanted - values.keys() if not re.fullmatch(_NEVER_PASSED, name))
-    for_browsers = [name for name in sorted(find_read_names(code)) if re.fullmatch(_FOR_BROWSERS, name)]
-    return Variables(values, unknown, for_browsers, required.intersection(unknown))
+    local = {
+        place.groups["name"] for place in listed if re.search(_FOR_DEVELOPMENT, place.groups["value"], re.I)
+    }
+    wanted = (listed_names | required | for_browsers) - values.keys() - copied.keys()
+    unknown = sorted(name for name in wanted if not re.fullmatch(_NEVER_PASSED, name))
+    passed = [name for name in unknown if name not in local]
+    return Variables(
+        values=values,
+        passed=passed,
+        build_arguments={**{name: None for name in passed if name in for_browsers}, **copied},
+        withheld=[name for name in unknown if name in local],
+        required=required.intersection(unknown) - for_browsers,
+    )
 
 
 def _find_names(clues: Iterable[Line], code: Code) -> set[str]:
-    return {place.groups["name"] for clue in clues for place in clue.find(code)}
+    return {place.groups["name"].upper() for clue in clues for place in clue.find(code)}
 
 
 def _list_known_values(urls: Mapping[Store, str], domain: str | None) -> dict[str, str]:
     """Return the values that the stack provides, by a pattern for the names under which apps read them."""
     values = {
         "(DJANGO_)?ALLOWED_HOSTS": domain or "*",
-        "(APP|FLASK|DJANGO)_ENV|ENVIRONMENT": "production",
+        "((APP|FLASK|DJANGO)_)?ENV(IRONMENT)?": "production",
         "DYNO": "web",  # apps from Heroku take it as the sign of production
     }
     if domain:

@@ -5,13 +5,23 @@ from collections.abc import Sequence
 
 _CLAUSE = re.compile(r"(?P<operator>[<>]=?|!=|\^|~=)?\s*[a-z=~-]*(?P<version>\d{1,4}(?:\.\d{1,4}){0,2})")
 
+_NODE_CODENAMES = {
+    "lts/gallium": "16",
+    "lts/hydrogen": "18",
+    "lts/iron": "20",
+    "lts/jod": "22",
+    "lts/krypton": "24",
+}
+
 type _Version = tuple[int, ...]
 
 
 def choose_version(statement: str, preferred: Sequence[str]) -> str | None:
     """Return the first preferred version that the statement allows, or else the one that it names, at the same
     precision. Returns None for a statement without a number, such as `lts/*`."""
-    statement = re.sub(r"(\S+) - (\S+)", r">=\1 <=\2", statement)
+    statement = re.sub(
+        r"(\S+) - (\S+)", r">=\1 <=\2", _NODE_CODENAMES.get(statement.strip().lower(), statement)
+    )
     alternatives = [clauses for part in statement.split("||") if (clauses := _CLAUSE.findall(part))]
     if not alternatives:
         return None

@@ -8,7 +8,7 @@ from compose.start import DEFAULT_FILES
 from compose.starter.plan import Plan
 from compose.starter.rendering import render_compose_file, render_dockerfile, render_ignore_file
 from compose.starter.source_tree import SourceTree
-from compose.starter.survey import Survey
+from compose.starter.survey import survey
 from pyswarm.errors import Invalid
 from pyswarm.images.dockerignore import DOCKERFILES
 
@@ -47,5 +47,5 @@ def prepare_starter(directory: Path, domain: str | None) -> Starter | None:
     missing = {name: render for name, (names, render) in _FILES.items() if present.isdisjoint(names)}
     if not missing:
         return None
-    plan = Survey(SourceTree(directory), domain).plan()
+    plan = survey(SourceTree(directory), domain)
     return Starter(directory, plan, {name: render(plan) for name, render in missing.items()})

@@ -7,6 +7,7 @@ from compose.starter.manifests import read_lines
 from compose.starter.rows import (
     REDIS_URL,
     SQLITE_FILE,
+    UNBUILT_ASSETS,
     Driver,
     EditRule,
     Framework,
@@ -28,6 +29,9 @@ GO = Runtime(
     sources=["**/*.go"],
     frameworks=[
         Framework("the main package", [Line(_MAIN, "*.go"), _MODULE_NAME], "/app/bin/{name}"),
+        Framework(
+            "the main package", [Line(_MAIN, *_SERVERS, beside="Listen|Serve")], "/app/bin/{directory}"
+        ),
         Framework("the main package", [Line(_MAIN, *_SERVERS, "*/*.go")], "/app/bin/{directory}"),
     ],
     port=8080,
@@ -58,7 +62,7 @@ GO = Runtime(
             Store.SQLITE,
             [Uses(r".*/(go-)?sqlite3?")],
             SQLITE_FILE,
-            [EditRule(Line(r'"[^"\s]+\.(db|sqlite3?)(\?[^"\s]*)?"'), *_USE_DATABASE)],
+            [EditRule(Line(r'"[^"\s]*?(?P<database>[\w-]+)\.(db|sqlite3?)(\?[^"\s]*)?"'), *_USE_DATABASE)],
         ),
         Driver(
             Store.REDIS,
@@ -72,13 +76,15 @@ GO = Runtime(
         ),
     ],
     own_ports=[
-        Line(r'(Serve|Run|Start|Listen|[aA]ddr\b).{0,40}?"(localhost|[\d.]*):(?!6379)(?P<port>\d{2,5})"')
+        Line(r'(Serve|Run|Start|Listen|[aA]ddr\b).{0,40}?"(localhost|[\d.]*):(?!6379)(?P<port>\d{2,5})"'),
+        Line(r'flag\.\w+\(.{0,30}"(addr|port|listen|http)", "?:?(?P<port>\d{2,5})\b'),
     ],
     edits=[
         EditRule(
             Line(r'(ListenAndServe|Run|Start|Listen)\("(localhost|127\.0\.0\.1):'),
             "No request from outside reaches this address. Leave out the host before the colon.",
-        )
+        ),
+        UNBUILT_ASSETS,
     ],
     ignored=["bin"],
 )

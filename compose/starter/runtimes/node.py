@@ -20,6 +20,7 @@ from compose.starter.rows import (
 
 
 def _has(package: str) -> Uses:
+    """Frameworks that bundle their server have all packages as dependencies for development."""
     return Uses(package, also_in_development=True)
 
 
@@ -72,6 +73,7 @@ def _pnpm_for(lockfile_version: int, release: int) -> Installer:
 
 
 _INSTALLERS = [
+    replace(_NPM, when=[_stated("npm", r"[\d.]+"), *_NPM.when]),
     replace(_PNPM, when=[_stated("pnpm", r"[\d.]+"), *_PNPM.when], setup=f"{_PNPM.setup}@{{version}}"),
     replace(_YARN, when=[_stated("yarn", r"[4-9][\d.]+"), *_YARN.when], setup=f"{_YARN.setup}@{{version}}"),
     _pnpm_for(5, 7),
@@ -88,7 +90,10 @@ _NO_DEVELOPMENT_SERVER = (
     r"(?!.*(?<![\w./-])(vite|vitepress|react-scripts|craco|ng|vue-cli-service|astro|gatsby|docusaurus"
     r"|(@11ty/)?eleventy|parcel|webpack(-dev-server)?|serve|http-server|live-server)(?![\w./-]))"
 )
-_BUILT = Script("build")
+_KEEPS_DATA = r"(?!.*(rollback|reset|drop|undo|down|fresh|force|seed|\bdev\b))"
+"""A script that starts the database afresh must never run before a release."""
+_SERVER = Uses("express|koa|fastify|hono|@hapi/hapi|restify")
+_SITE = (Script("build"), Without(_SERVER))
 
 _FRAMEWORKS = [
     Framework("Next.js", [Line(r"""output:\s*["']export""", "next.config.*"), _has("next")], site="out"),
@@ -98,25 +103,31 @@ _FRAMEWORKS = [
     Framework("SvelteKit", [_has("@sveltejs/adapter-static")], site="build"),
     Framework("SvelteKit", [_has("@sveltejs/kit")], "node build", variables=["ORIGIN"]),
     Framework("Astro", [_has("@astrojs/node")], "node dist/server/entry.mjs"),
+    Framework(
+        "React Router",
+        [Line(r"ssr:\s*false", "react-router.config.*")],
+        site="build/client",
+        is_single_page=True,
+    ),
     Framework("the script start:prod", [Script("start:prod", _NO_DEVELOPMENT_SERVER)], "npm run start:prod"),
     Framework("the start script", [Script("start", _NO_DEVELOPMENT_SERVER)], "npm start"),
-    Framework("Create React App", [_has("react-scripts"), _BUILT], site="build", is_single_page=True),
-    Framework("Angular", [_has("@angular/core"), _BUILT], site="dist/*/browser", is_single_page=True),
-    Framework("Docusaurus", [_has("@docusaurus/core"), _BUILT], site="build"),
-    Framework("Eleventy", [_has("@11ty/eleventy"), _BUILT], site="_site"),
-    Framework("Gatsby", [_has("gatsby"), _BUILT], site="public"),
-    Framework("Astro", [_has("astro"), _BUILT], site="dist"),
-    Framework(
-        "a server", [Line(r"\.listen\(|\bserve\(", "*.*js", "src/*.*js", "server/*.*js")], "node {path}"
-    ),
+    Framework("Create React App", [_has("react-scripts"), *_SITE], site="build", is_single_page=True),
+    Framework("Angular", [_has("@angular/core"), *_SITE], site="dist/*/browser", is_single_page=True),
+    Framework("Docusaurus", [_has("@docusaurus/core"), *_SITE], site="build"),
+    Framework("Eleventy", [_has("@11ty/eleventy"), *_SITE], site="_site"),
+    Framework("Gatsby", [_has("gatsby"), *_SITE], site="public"),
+    Framework("Astro", [_has("astro"), *_SITE], site="dist"),
     Framework(
         "Vite",
-        [Line(r"""outDir:\s*["'](?P<site>\w[\w/-]*)""", "vite.config.*"), _BUILT],
+        [Line(r"""outDir:\s*["'](?P<site>\w[\w/-]*)""", "vite.config.*"), *_SITE],
         site="{site}",
         is_single_page=True,
     ),
     Framework(
-        "a bundler", [_has("vite|parcel|webpack|@vue/cli-service"), _BUILT], site="dist", is_single_page=True
+        "a bundler", [_has("vite|parcel|webpack|@vue/cli-service"), *_SITE], site="dist", is_single_page=True
+    ),
+    Framework(
+        "a server", [Line(r"\.listen\(|\bserve\(", "*.*js", "src/*.*js", "server/*.*js")], "node {path}"
     ),
 ]
 
@@ -128,7 +139,7 @@ _READ_POSTGRESQL = [
         "process.env.DATABASE_URL",
     )
 ]
-_SQLITE_PATH = Line(r"""["'`][^"'`\s]+\.(db|sqlite3?)["'`]""")
+_SQLITE_PATH = Line(r"""["'`][^"'`\s]*?(?P<database>[\w-]+)\.(db|sqlite3?)["'`]""")
 _READ_SQLITE = [
     EditRule(
         _SQLITE_PATH,
@@ -144,7 +155,7 @@ _DRIVERS = [
         postgresql_url(),
         _READ_POSTGRESQL,
     ),
-    Driver(Store.POSTGRESQL, [Uses("pg|postgres|pg-promise")], postgresql_url(), _READ_POSTGRESQL),
+    Driver(Store.POSTGRESQL, [_has("pg|postgres|pg-promise")], postgresql_url(), _READ_POSTGRESQL),
     Driver(
         Store.SQLITE,
         [Line(r'provider\s*=\s*"sqlite', *_PRISMA_SCHEMA)],
@@ -157,12 +168,12 @@ _DRIVERS = [
             )
         ],
     ),
-    Driver(Store.SQLITE, [Uses("@libsql/client")], f"file:{SQLITE_FILE}", _READ_SQLITE),
-    Driver(Store.SQLITE, [Uses("better-sqlite3|sqlite3")], SQLITE_FILE, _READ_SQLITE),
+    Driver(Store.SQLITE, [_has("@libsql/client")], f"file:{SQLITE_FILE}", _READ_SQLITE),
+    Driver(Store.SQLITE, [_has("better-sqlite3|sqlite3")], SQLITE_FILE, _READ_SQLITE),
     Driver(Store.SQLITE, [Line("node:sqlite")], SQLITE_FILE, _READ_SQLITE),
     Driver(
         Store.REDIS,
-        [Uses("redis|ioredis|bull|bullmq")],
+        [_has("redis|ioredis|bull|bullmq")],
         REDIS_URL,
         [
             EditRule(
@@ -175,6 +186,10 @@ _DRIVERS = [
 ]
 
 _EDITS = [
+    EditRule(
+        Line(r'"workspaces"|^packages:\n +- (?!\W?\.\W?$)', "package.json", "pnpm-workspace.yaml"),
+        "The databases and variables of the workspace's packages are not set up. Add them to compose.yml.",
+    ),
     EditRule(
         Line(
             r"""(\.listen\([^(\n]*|^(const|let|var) (?i:host|hostname) *= *)["'](localhost|127\.0\.0\.1)["']"""
@@ -231,14 +246,14 @@ NODE = Runtime(
     build_steps=[
         Step([_has("prisma"), File(*_PRISMA_SCHEMA)], "npx prisma generate"),
         Step([Script("heroku-postbuild")], "npm run heroku-postbuild"),
-        Step([_BUILT, Without(Script("heroku-postbuild"))], "npm run build"),
+        Step([Script("build"), Without(Script("heroku-postbuild"))], "npm run build"),
     ],
     libraries=[Library([_has("prisma")], "openssl")],
     migrations=[
         Step([File("prisma/migrations"), _has("prisma")], "npx prisma migrate deploy"),
         Step([File(*_PRISMA_SCHEMA), _has("prisma")], "npx prisma db push"),
-        Step([Script("migrate")], "npm run migrate"),
-        Step([Script("db:migrate"), File("**/*.sql", "**/migrations")], "npm run db:migrate"),
+        Step([Script("migrate", _KEEPS_DATA)], "npm run migrate"),
+        Step([Script("db:migrate", _KEEPS_DATA), File("**/*.sql", "**/migrations")], "npm run db:migrate"),
         Step([File("drizzle.config.*"), _has("drizzle-kit"), File("**/*.sql")], "npx drizzle-kit migrate"),
         Step([File("drizzle.config.*"), _has("drizzle-kit")], "npx drizzle-kit push"),
         Step([File("knexfile.*"), File("**/migrations")], "npx knex migrate:latest"),
@@ -247,7 +262,8 @@ NODE = Runtime(
     ],
     drivers=_DRIVERS,
     own_ports=[
-        Line(r"(\.listen\(\s*(\{\s*port:\s*)?|\bserve\(\{[^}]{0,200}?port:\s*)(?P<port>\d{2,5})\b"),
+        Line(r"\.listen\(\s*(\{\s*port:\s*)?(?P<port>\d{2,5})\b"),
+        Line(r"serve\(\{[^}]{0,200}?port:\s*(?P<port>\d{2,5})\b"),
         Line(r"^(const|let|var) (?i:port)(: number)? *= *(?P<port>\d{2,5})\b"),
     ],
     edits=_EDITS,

@@ -9,6 +9,7 @@ from compose.starter.rows import (
     SQLITE_FILE,
     Directory,
     Driver,
+    EditRule,
     Framework,
     Runtime,
     Setting,
@@ -47,7 +48,14 @@ RUBY = Runtime(
     ],
     data=[Directory([_RAILS, File("storage")], "storage")],  # uploads, and SQLite's files
     settings=[Setting([Line("plugin :solid_queue")], "SOLID_QUEUE_IN_PUMA", "true")],
-    ignored=["config/master.key", "config/credentials/*.key"],
+    edits=[
+        EditRule(
+            File("config/credentials.yml.enc"),
+            "Its key stays out of the image. If the app reads credentials, store the key with:",
+            "pyswarm stack env set --stdin RAILS_MASTER_KEY < config/master.key",
+        )
+    ],
+    private=["config/master.key", "config/credentials/*.key"],
 )
 
 ELIXIR = Runtime(

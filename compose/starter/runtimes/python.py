@@ -5,6 +5,7 @@ from compose.starter.manifests import REQUIREMENTS, read_python_manifests
 from compose.starter.rows import (
     REDIS_URL,
     SQLITE_FILE,
+    UNBUILT_ASSETS,
     Directory,
     Driver,
     EditRule,
@@ -82,12 +83,11 @@ _FRAMEWORKS = [
 ]
 
 _DJANGO_DATABASES = Line(r"^DATABASES\b", *_SETTINGS)
-_DJANGO_READS_URL = Line(r"dj_database_url\.config\(|\.db(_url)?\(", *_SETTINGS)
 
 
 def _list_django_edits(code: str) -> list[EditRule]:
     advice = "Use the stack's database. Below this setting, add:"
-    return [EditRule(_DJANGO_DATABASES, advice, code, when=[Without(_DJANGO_READS_URL)])]
+    return [EditRule(_DJANGO_DATABASES, advice, code)]
 
 
 _DJANGO_POSTGRESQL = _list_django_edits("""\
@@ -118,7 +118,7 @@ _READ_POSTGRESQL = [
 _READ_SQLITE = [
     _READ_URL,
     EditRule(
-        Line(r"""["'][^"'\s]+\.(db|sqlite3?)["']"""),
+        Line(r"""["'][^"'\s]*?(?P<database>[\w-]+)\.(db|sqlite3?)["']"""),
         "Only a database in the volume lasts. Put this before the whole path:",
         'os.environ.get("DATABASE_PATH") or',
     ),
@@ -175,7 +175,66 @@ _DRIVERS = [
 _OPEN_HOSTS = Line(r"""^ *ALLOWED_HOSTS.*(["']\*["']|env|config\()""", *_SETTINGS)
 _STATIC_FILES = Line(r"django\.contrib\.staticfiles", *_SETTINGS)
 
+_PRODUCTION_SETTINGS = File("**/settings/prod*.py")
+_MEDIA_ROOT = Line(r"^MEDIA_ROOT\b", *_SETTINGS)
+_READ_HOSTS = 'ALLOWED_HOSTS = os.environ.get("ALLOWED_HOSTS", "localhost,127.0.0.1").split(",")'
+_STARTS_ITSELF = Line(r"^web: *python3? \S+\.py *$", "Procfile")
+
 _EDITS = [
+    EditRule(
+        Line(r"^(app\.debug|    (?i:debug): *bool) *= *True|DEBUG *= *\(bool, *True"),
+        "Error pages would show visitors your code and settings. Make this False.",
+    ),
+    EditRule(
+        Line(r"\.run\((?![^)]*host)|\.run\([^)]*debug *= *True", beside=r"Flask\(|uvicorn"),
+        "The Procfile starts this server. Leave out debug, and pass:",
+        'host="0.0.0.0", port=int(os.environ.get("PORT", 8000))',
+        when=[_STARTS_ITSELF],
+    ),
+    EditRule(
+        Line(r"^if __name__.*\n(.*\n){0,5}?.*(create_all|init_db|create_tables)\("),
+        "The server imports this file, so this block never runs. Move the creation of the tables above it.",
+        when=[Without(_STARTS_ITSELF)],
+    ),
+    EditRule(
+        Line(r"DJANGO_SETTINGS_MODULE.*\.(dev|development|local)\b", "**/wsgi.py"),
+        "These settings are for development. Add a production.py beside them, and name it here and in manage.py.",
+        when=[Without(_PRODUCTION_SETTINGS)],
+    ),
+    EditRule(
+        _PRODUCTION_SETTINGS,
+        "Production has no secret key. Add:",
+        'SECRET_KEY = os.environ["SECRET_KEY"]',
+        when=[_DJANGO, Without(Line("SECRET_KEY", *_SETTINGS))],
+    ),
+    EditRule(
+        _PRODUCTION_SETTINGS,
+        "Django refuses the app's address. Add:",
+        _READ_HOSTS,
+        when=[_DJANGO, Without(Line("ALLOWED_HOSTS", *_SETTINGS))],
+    ),
+    EditRule(
+        _MEDIA_ROOT,
+        "Only uploads in the volume last. Below this setting, add:",
+        'MEDIA_ROOT = os.environ.get("MEDIA_ROOT", MEDIA_ROOT)',
+    ),
+    EditRule(
+        Line(r"\bstatic\(\s*settings\.MEDIA_URL", "**/urls.py"),
+        "This serves uploads only with DEBUG. If all of them are public, add at the end of the file:",
+        "from django.urls import re_path\nfrom django.views.static import serve\n"
+        'urlpatterns.insert(0, re_path(r"^media/(?P<path>.*)", serve, {"document_root": settings.MEDIA_ROOT}))',
+    ),
+    EditRule(
+        Uses("celery|rq|django-rq|arq|dramatiq|huey"),
+        "No service runs this queue's worker. Add one to compose.yml: a copy of web, with the worker's command.",
+        when=[Without(Line("celery|rq|dramatiq|huey|worker", "Procfile"))],
+    ),
+    EditRule(
+        Uses("channels"),
+        "Gunicorn serves no WebSockets. Make the Dockerfile's CMD an ASGI server, such as Daphne.",
+        when=[Without(File("Procfile"))],
+    ),
+    UNBUILT_ASSETS,
     EditRule(
         Line(
             r"""^[^\s=]*(?i:secret_key)["'\]]* *= *[rb]?["']|^ +(\S*SECRET_KEY|app\.secret_key)\S* *= *[rb]?["']"""
@@ -184,14 +243,14 @@ _EDITS = [
         'os.environ.get("SECRET_KEY") or',
     ),
     EditRule(
-        Line(r"^DEBUG *= *(True|.*\(.*(,|default=) *\W?(True|true|1)\b)", *_SETTINGS),
+        Line(r"^DEBUG *= *(True|1|not |.*!=|.*\(.*(,|default=) *\W?(?i:true|1|on|yes)\b)", *_SETTINGS),
         "Error pages would show visitors your code and settings. Set DEBUG=1 where you develop, and write:",
         'DEBUG = os.environ.get("DEBUG") == "1"',
     ),
     EditRule(
         Line(r"^ *ALLOWED_HOSTS\b", *_SETTINGS),
         "Django refuses the app's address. Write:",
-        'ALLOWED_HOSTS = os.environ.get("ALLOWED_HOSTS", "localhost,127.0.0.1").split(",")',
+        _READ_HOSTS,
         when=[Without(_OPEN_HOSTS)],
     ),
     EditRule(
@@ -219,7 +278,7 @@ _EDITS = [
 
 PYTHON = Runtime(
     "Python",
-    markers=["pyproject.toml", *REQUIREMENTS],
+    markers=["pyproject.toml", *REQUIREMENTS, "manage.py", "Pipfile"],
     read_manifest=read_python_manifests,
     sources=["**/*.py"],
     frameworks=_FRAMEWORKS,
@@ -259,12 +318,13 @@ PYTHON = Runtime(
     ],
     drivers=_DRIVERS,
     data=[
-        Directory(
-            [_DJANGO, Line(r"""^MEDIA_ROOT.*["'](?P<name>\w[\w/-]*)["']""", *_SETTINGS)], "{parent}/{name}"
-        ),
+        Directory([_MEDIA_ROOT], "/uploads"),
         Directory([Line(r"\bFlask\("), Line("instance_path")], "{import_root}/instance"),
     ],
-    settings=[Setting([File("**/settings/prod*.py"), _DJANGO], "DJANGO_SETTINGS_MODULE", "{module}")],
+    settings=[
+        Setting([_PRODUCTION_SETTINGS, _DJANGO], "DJANGO_SETTINGS_MODULE", "{module}"),
+        Setting([_MEDIA_ROOT], "MEDIA_ROOT", "/uploads"),
+    ],
     own_ports=[Line(r"\.run\(.*\bport *= *(?P<port>\d{2,5})\b")],
     edits=_EDITS,
     ignored=["**/__pycache__", "staticfiles"],

@@ -12,7 +12,7 @@ from pyswarm.errors import Invalid
 from pyswarm.images.dockerfiles import bases
 from pyswarm.images.dockerignore import included_names
 from pyswarm.images.instructions import exec_form, instructions
-from tests.starter_projects import PROJECTS, create, package
+from tests.starter_projects import DJANGO_SETTINGS, PROJECTS, create, package
 
 
 class Written:
@@ -64,7 +64,7 @@ def test_each_kind_gets_its_images_and_command(tmp_path, name, images, install, 
     [
         ("express", "db redis web worker", ["/app/uploads"], "knex migrate:latest"),
         ("next", "web", ["/data"], "prisma migrate deploy"),
-        ("django", "db web", ["/app/src/media"], "python src/manage.py migrate --noinput"),
+        ("django", "db web", ["/uploads"], "python src/manage.py migrate --noinput"),
         ("fastapi", "db web", [], "alembic upgrade head"),
         ("flask", "web", ["/data"], ""),
         ("go", "db web", [], ""),
@@ -111,7 +111,7 @@ def test_private_files_stay_out_of_the_context(tmp_path):
 
 def test_a_dockerfile_excludes_what_the_projects_ignore_file_lets_through(tmp_path):
     app = Written(tmp_path, PROJECTS["express"] | PRIVATE | {".dockerignore": ".git\n"})
-    assert "--exclude=**/.env " in app.dockerfile and "--exclude=**/*.sqlite3* " in app.dockerfile
+    assert "--exclude=**/.env* " in app.dockerfile and "--exclude=**/*.sqlite* " in app.dockerfile
     assert "--exclude=.git" not in app.dockerfile
 
 
@@ -119,14 +119,14 @@ def test_files_of_the_project_get_edits_instead(tmp_path):
     app = Written(tmp_path, PROJECTS["phoenix"] | {".dockerignore": ".git\n"})
     assert [(edit.file, edit.line, edit.code) for edit in app.plan.edits] == [
         ("Dockerfile", 3, "RUN mkdir -p /data && chown nobody /data"),
-        (".dockerignore", None, "**/.env"),
+        (".dockerignore", None, "**/.env*\n**/*.env"),
     ]
     assert app.web["environment"]["PORT"] == "4000"
 
 
 def test_djangos_edits_name_their_lines_and_get_their_variables(tmp_path):
     app = Written(tmp_path, PROJECTS["django"], "shop.example.com")
-    assert app.edits == [("src/shop/settings.py", line) for line in (3, 4, 5, 8, 10, 11, 1)]
+    assert app.edits == [("src/shop/settings.py", line) for line in (3, 4, 5, 8, 10, 11, 12, 1)]
     assert "django-insecure" not in repr(app.plan.edits)
     assert app.web["environment"]["ALLOWED_HOSTS"] == "shop.example.com"
     assert {"SECRET_KEY", "DB_HOST", "DB_NAME", "DB_USER", "DB_PASSWORD"} < set(app.web["environment"])
@@ -151,6 +151,107 @@ def test_an_app_that_reads_its_variables_needs_no_edit(tmp_path, name):
 def test_an_address_that_works_only_on_a_laptop_is_named(tmp_path, dependency, line):
     app = Written(tmp_path, {"package.json": package(dependency), "index.js": f"// {line}\n{line}\n"})
     assert app.edits == [("index.js", 2)]
+
+
+NODE = {"package.json": package("express", scripts={"start": "node a.js"})}
+FLASK = {"requirements.txt": "flask", "app.py": "import os\napp = Flask(__name__)\n"}
+
+
+def with_django_setting(old, new):
+    return PROJECTS["django"] | {"src/shop/settings.py": DJANGO_SETTINGS.replace(old, new)}
+
+
+@pytest.mark.parametrize(
+    ("files", "place"),
+    [
+        (with_django_setting("= True", "= os.environ.get('D', '') != 'False'"), ("src/shop/settings.py", 4)),
+        (with_django_setting("DEBUG = True", "env = Env(DEBUG=(bool, True))"), ("src/shop/settings.py", 4)),
+        (
+            with_django_setting("ALLOWED_HOSTS = []", "") | {"src/shop/settings/production.py": ""},
+            ("src/shop/settings/production.py", None),
+        ),
+        (FLASK | {"b.py": "app.config['SQLALCHEMY_DATABASE_URI'] = 'sqlite:///a.db'"}, ("b.py", 1)),
+        (FLASK | {"b.py": "if __name__ == '__main__':\n    db.create_all()\n"}, ("b.py", 1)),
+        (
+            FLASK | {"requirements.txt": "flask\npsycopg2", ".env.example": "DATABASE_URL="},
+            ("requirements.txt", 2),
+        ),
+        (FLASK | {"requirements.txt": "flask\ncelery"}, ("requirements.txt", 2)),
+        (FLASK | {"Procfile": "web: flask run"}, ("Dockerfile", None)),
+    ],
+)
+def test_what_would_be_unsafe_or_missing_in_production_is_named(tmp_path, files, place):
+    assert place in Written(tmp_path, files).edits
+
+
+def test_only_values_that_can_be_right_in_production_are_passed(tmp_path):
+    env = "BASE_URL=http://localhost:3000\nSKIP_AUTH=true\nACCESS_TOKEN_SECRET=a\nENV=dev\nMAPS_KEY=k\n"
+    app = Written(tmp_path, NODE | {".env": env})
+    assert app.web["environment"] == {
+        "ACCESS_TOKEN_SECRET": "made-for-STACK_ACCESS_TOKEN_SECRET",
+        "ENV": "production",
+        "MAPS_KEY": "k",
+    }
+    assert app.plan.edits[0].advice.endswith("BASE_URL, SKIP_AUTH")
+
+
+def test_pydantics_settings_count_as_variables(tmp_path):
+    settings = "class Settings(BaseSettings):\n    secret_key: str = 'changethis'\n    mail_from: str\n"
+    environment = Written(tmp_path, FLASK | {"config.py": settings}).web["environment"]
+    assert environment == {"SECRET_KEY": "made-for-STACK_SECRET_KEY", "MAIL_FROM": None}
+
+
+def test_pages_get_the_values_for_production(tmp_path):
+    files = {
+        ".env": "VITE_API=http://localhost:4000\n",
+        ".env.production": 'VITE_API="https://api.example.com"\n',
+    }
+    assert Written(tmp_path, PROJECTS["vite"] | files).web["build"]["args"] == {
+        "VITE_API": "https://api.example.com"
+    }
+
+
+def test_what_git_ignores_stays_out_unless_the_build_needs_it(tmp_path):
+    private = {"keys/key.pem": "", "dump.sql": "", ".envrc": "", "config.env": ""}
+    needed = {"package-lock.json": "{}", "keys/ca.pem": "", "db/dump.sql": ""}
+    Written(
+        tmp_path,
+        NODE | private | needed | {".gitignore": "*.pem\n!ca.pem\n/dump.sql\npackage-lock.json\n[\n"},
+    )
+    sent = set(included_names(tmp_path, tmp_path / ".dockerignore"))
+    assert sent.isdisjoint(private) and sent.issuperset(needed)
+
+
+@pytest.mark.parametrize(
+    ("line", "volumes"),
+    [
+        ("app.use('/uploads', express.static(path.join(__dirname, 'uploads')))", ["/app/src/uploads"]),
+        ("multer({dest: path.join(__dirname, '..', 'public', 'uploads')})", ["/app/public/uploads"]),
+        ("app.get('/uploads', (request) => request.path)", []),
+        ("fs.writeFileSync('tmp/orders.json')", []),
+    ],
+)
+def test_only_volumes_and_logs_are_writable(tmp_path, line, volumes):
+    app = Written(tmp_path, NODE | {"src/a.js": line})
+    assert app.volumes == volumes == app.plan.dockerfile.writable
+
+
+@pytest.mark.parametrize(
+    ("start", "command", "steps"),
+    [
+        ("npm run scss && node a.js", "node a.js", ["npm run scss"]),
+        ("NODE_ENV=development nodemon a.js", "node a.js", []),
+        ("node --env-file=.env a.js", "node a.js", []),
+    ],
+)
+def test_a_start_command_is_adapted_to_the_image(tmp_path, start, command, steps):
+    app = Written(tmp_path, {"package.json": package(scripts={"start": start, "scss": "sass"})})
+    assert (app.command, app.plan.dockerfile.build.steps) == (command, steps)
+
+
+def test_a_script_that_resets_the_database_never_runs_before_a_release(tmp_path):
+    scripts = {"start": "node a.js", "migrate": "knex migrate:rollback --all && knex migrate:latest"}
+    assert Written(tmp_path, {"package.json": package(scripts=scripts)}).plan.release is None
 
 
 def test_a_procfiles_text_stays_text(tmp_path):
@@ -179,6 +280,8 @@ def test_files_that_windows_saved_give_the_same_result(tmp_path, name):
         ({"Gemfile": 'gem "rails"', "public/index.html": ""}, "no Dockerfile for Ruby"),
         ({"index.html": "", "admin/login.php": ""}, "cannot tell how to start it"),
         ({"requirements.txt": "numpy", "docs/index.html": ""}, "looked for Django, FastAPI, Flask"),
+        ({"package.json": package("express", "vite", scripts={"build": "vite build"})}, "how to start it"),
+        ({"manage.py": "DJANGO_SETTINGS_MODULE", "a/wsgi.py": "application = 1"}, "list its dependencies in"),
         ({"package.json": "{,"}, "package.json cannot be read: .* line 1"),
         ({"package.json": '{"dependencies": 1}'}, "package.json: dependencies"),
         ({"requirements.txt": "flask".encode("utf-16")}, "requirements.txt is not UTF-8"),
