@@ -1,8 +1,10 @@
 """A stack's volume follows its image until somebody writes to it. Real files, and no containers."""
 
 import asyncio
+import errno
 import mmap
 import os
+import shutil
 import subprocess
 from collections.abc import AsyncIterator, Callable
 from dataclasses import replace
@@ -16,6 +18,7 @@ from node_agent.interfaces import ImageConfig
 from node_agent.storage import mounts
 from node_agent.task_storage.image_files import refill
 from node_agent.task_storage.storage import Storage
+from pyswarm.errors import Invalid
 from pyswarm.identity.one_off import ONE_OFF_LABEL
 from pyswarm.identity.stack_names import stack_labels
 from pyswarm.identity.workloads import DEFAULTS_LABEL
@@ -32,6 +35,7 @@ IMAGES = {
     "two": {"a.css": "2", "css/site.css": "2", "new/deep/file": "2", "kind/file": "2", "z.css": "2"},
     "server": {"index.html": "welcome"},
     "bare": {},
+    "hidden": {".manifest-1": "1", "a.css": "1"},
 }
 ASSETS = Mount(source="assets", target="/static")
 READING = replace(ASSETS, read_only=True)
@@ -44,6 +48,7 @@ class Shop:
     def __init__(self, lab: Lab) -> None:
         self.lab, self.ids = lab, count(1)
         self.storage = Storage(lab.paths, Node(id="node1"))
+        self.newest: dict[str, str] = {}
         self.data = lab.paths.state / "volumes/assets/_data"
         for image, files in IMAGES.items():
             (lab.directory / image).mkdir()
@@ -65,8 +70,13 @@ class Shop:
         )
         return task.id
 
-    async def start(self, image: str, *mounted: Mount, **fields: Any) -> str:
-        task_id = await self.prepare(image, *mounted, **fields)
+    async def start(
+        self, image: str, *mounted: Mount, service: str = "app", stop_first: bool = True, **fields: Any
+    ) -> str:
+        task_id = await self.prepare(image, *mounted, service=service, **fields)
+        if stop_first and service in self.newest:
+            await self.storage.release(self.newest[service], keep_layer=True)
+        self.newest[service] = task_id
         await self.storage.refill_volumes(task_id)
         return task_id
 
@@ -84,14 +94,16 @@ async def shop(lab: Lab) -> AsyncIterator[Shop]:
 
 
 async def test_a_volume_follows_an_update_and_a_rollback_in_place(shop: Shop) -> None:
-    await shop.start("one")
+    old = await shop.start("one")
     os.chown(shop.lab.directory / "two/static", 7, 8)
     mounted = [(shop.data / name).stat().st_ino for name in (".", "css")]
     new = await shop.prepare("two")
     assert shop.files() == IMAGES["one"], "a prepared task may never start"
+    await shop.storage.release(old, keep_layer=True)
     await shop.storage.refill_volumes(new)
     assert shop.files() == IMAGES["two"]
     assert shop.data.stat().st_uid == 7 and not (shop.data / "gone").exists()
+    await shop.storage.release(new, keep_layer=True)
     await shop.start("one")
     assert shop.files() == IMAGES["one"]
     assert [(shop.data / name).stat().st_ino for name in (".", "css")] == mounted
@@ -99,11 +111,63 @@ async def test_a_volume_follows_an_update_and_a_rollback_in_place(shop: Shop) ->
 
 async def test_the_newest_running_version_counts(shop: Shop) -> None:
     await shop.start("one")
-    new = await shop.start("two")
+    new = await shop.start("two", stop_first=False)
     shop.storage = Storage(shop.lab.paths, Node(id="node1"))  # the agent restarts
-    await shop.start("one", spec_version=1)
-    assert shop.files() == IMAGES["two"]
+    await shop.start("one", spec_version=1, stop_first=False)
+    assert shop.files() == IMAGES["two"] | {"gone/old": "1"}
     await shop.storage.release(new, keep_layer=True)  # it has failed, and the old tasks stay
+    assert shop.files() == IMAGES["one"]
+
+
+@pytest.mark.parametrize(("image", "kept"), [("one", {"gone/old": "1"}), ("hidden", {})])
+async def test_an_old_versions_files_stay_until_it_ends(shop: Shop, image: str, kept: dict[str, str]) -> None:
+    old = await shop.start(image)
+    await shop.start("two", stop_first=False)
+    assert shop.files() == IMAGES["two"] | kept
+    await shop.storage.release(old, keep_layer=True)
+    assert shop.files() == IMAGES["two"]
+
+
+async def test_the_first_of_two_services_with_one_image_brings_the_new_files(shop: Shop) -> None:
+    await shop.start("one", service="worker")
+    await shop.start("one")
+    await shop.start("two")
+    assert shop.files() == IMAGES["two"] | {"gone/old": "1"}
+    await shop.start("one", service="worker", spec_version=1)  # a restart
+    assert shop.files() == IMAGES["two"]
+    await shop.start("two", service="worker")
+    assert shop.files() == IMAGES["two"]
+
+
+async def test_a_service_that_always_starts_first_gets_its_own_files(shop: Shop) -> None:
+    shutil.copytree(shop.lab.directory / "one", shop.lab.directory / "rebuilt")
+    await shop.start("one", service="worker")
+    await shop.start("rebuilt")
+    await shop.start("rebuilt", service="worker")
+    await shop.start("two")
+    assert shop.files()["a.css"] == "2"
+
+
+async def test_a_volume_follows_a_renamed_service(shop: Shop) -> None:
+    old = await shop.start("one")
+    shutil.copytree(shop.lab.directory / "one", shop.lab.directory / "rebuilt")
+    await shop.start("rebuilt", service="backend")
+    await shop.storage.release(old, keep_layer=True)
+    await shop.start("two", service="backend")
+    assert shop.files() == IMAGES["two"]
+
+
+async def test_a_rollback_needs_no_room_after_a_copy_has_failed(
+    shop: Shop, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def fill_disk(*_: Path) -> None:
+        raise OSError(errno.ENOSPC, "No space left on device")
+
+    await shop.start("one")
+    monkeypatch.setattr(refill, "copy_durably", fill_disk)
+    with pytest.raises(Invalid, match="No space"):
+        await shop.start("two")
+    await shop.start("one")
     assert shop.files() == IMAGES["one"]
 
 
@@ -254,7 +318,7 @@ async def test_a_file_that_is_mapped_for_writing_delays_the_refill(shop: Shop) -
     with (shop.data / "z.css").open("r+b") as file:
         mapped = mmap.mmap(file.fileno(), 0, trackfd=False)
     with mapped:
-        await shop.start("two")
+        await shop.start("two", stop_first=False)
         assert shop.files() == IMAGES["one"]
     await shop.storage.release(old, keep_layer=True)
     assert shop.files() == IMAGES["two"]
@@ -297,3 +361,13 @@ async def test_a_volume_that_arrives_with_exactly_the_images_files_follows(shop:
     await shop.start("one")
     await shop.start("two")
     assert shop.files() == (arrived if change in WRITES else IMAGES["two"])
+
+
+async def test_a_volume_that_arrives_with_a_mount_point_follows(shop: Shop) -> None:
+    uploads = Mount(source="uploads", target="/static/media/uploads")
+    await shop.start("one", ASSETS, uploads)
+    (shop.data / "media/uploads").mkdir(parents=True)  # as the OCI runtime does
+    restore(shop.data)
+    await shop.start("one", ASSETS, uploads)
+    await shop.start("two", ASSETS, uploads)
+    assert shop.files() == IMAGES["two"]

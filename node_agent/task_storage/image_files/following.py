@@ -1,13 +1,14 @@
 """Decides which image a volume follows: that of the newest task of its service that runs on this node. Blocking.
 
-The volume's service is the one that has filled it, unless another one takes over: see `_takes_over`."""
+The volume's service is the one that has filled it, unless another one takes over: see `_takes_over` and `_share`."""
 
 import json
 import logging
 import threading
-from collections.abc import Sequence
-from contextlib import suppress
+from collections.abc import Iterable, Sequence
+from contextlib import AbstractContextManager, ExitStack, suppress
 from dataclasses import asdict, dataclass, replace
+from functools import partial
 from pathlib import Path
 from weakref import WeakValueDictionary
 
@@ -26,6 +27,8 @@ from pyswarm.specs import Mount
 _log = logging.getLogger(__name__)
 _SOURCE = "image-source.json"
 """Beside a volume's data: the `Source` that it follows. Without this file, the volume is data."""
+_LAST_IMAGES = "last-images.json"
+"""Beside a volume's data: the image that each service last started, and the volume's if that had the same files."""
 _PREPARED, _STARTED = "sources.json", "started-sources.json"
 """In a task's run directory: its sources, before and after its start."""
 
@@ -45,6 +48,8 @@ class Source:
     service_id: str
     dependencies: tuple[str, ...]
     spec_version: int
+    kept_images: tuple[str, ...] = ()
+    """In the record of a volume: the other running images, whose files the last refill did not remove."""
 
 
 def find_source(task: Task, image_id: str, lower: Path, mount: Mount) -> Source | None:
@@ -76,6 +81,20 @@ def _takes_over(source: Source, current: Source) -> bool:
     if source.read_only != current.read_only:
         return current.read_only
     return source.service_id in current.dependencies
+
+
+def _choose_source(running: Sequence[Source], current: Source) -> Source | None:
+    candidates = [source for source in running if _takes_over(source, current)] or [
+        source for source in running if source.service == current.service
+    ]
+    return max(candidates, key=lambda source: source.spec_version, default=None)
+
+
+def _is_other_version(other: Source, source: Source) -> bool:
+    """Return whether `other` is another image of the same app. A service at the same path counts as that app, unless
+    it only serves the files."""
+    is_sibling = other.target == source.target and not _takes_over(source, other)
+    return other.image_id != source.image_id and (other.service == source.service or is_sibling)
 
 
 class ImageFollower:
@@ -118,6 +137,7 @@ class ImageFollower:
             durable.rename(directory / _PREPARED, directory / _STARTED)
         for source in _read_sources(directory / _STARTED):
             self._adopt(source)
+            self._share(source)
             self._follow(source.volume)
 
     def end(self, task_id: str) -> None:
@@ -138,43 +158,76 @@ class ImageFollower:
             files = self._files(name)
             if self._source_file(name).exists() and files.has_record():
                 return
-            with confined.path_in_root(source.lower, source.target, directory=True) as directory:
+            with _open_directory(source) as directory:
                 if files.resembles(directory):
                     files.record_fill(directory)
                     self._write_source(source)
 
+    def _share(self, source: Source) -> None:
+        """Let a service take over if its last image had the volume's files, and this one has others.
+
+        An app and its worker often run one image. Whichever is updated first must start with the new files."""
+        name = source.volume
+        with self._lock(name), suppress(VolumeWritten, OSError):
+            current = json_records.read(self._source_file(name), Source)
+            if not (current and current.image_id and source.image_id and current.stack == source.stack):
+                return
+            file = self._source_file(name).with_name(_LAST_IMAGES)
+            last_images = json_records.read(file, dict[str, list[str]]) or {}
+            had_files = current.image_id in last_images.get(source.service, ())
+            has_files = self._has_files_of(source, current)
+            images = sorted({source.image_id, current.image_id} if has_files else {source.image_id})
+            if last_images.get(source.service) != images:
+                durable.write(file, json.dumps(last_images | {source.service: images}).encode())
+            is_other = source.service != current.service
+            if is_other and had_files and not has_files and not _takes_over(current, source):
+                self._write_source(replace(source, image_id=current.image_id, target=current.target))
+
+    def _has_files_of(self, source: Source, current: Source) -> bool:
+        if (source.image_id, source.target) == (current.image_id, current.target):
+            return True
+        with _open_directory(source) as directory:
+            return self._files(source.volume).resembles(directory)
+
     def _follow(self, name: str) -> None:
         with self._lock(name):
-            current = json_records.read(self._source_file(name), Source)
-            if current is None or (source := self._choose_source(name, current)) is None:
+            if (current := json_records.read(self._source_file(name), Source)) is None:
                 return
-            if (source.image_id, source.target) == (current.image_id, current.target):
+            running = self._list_running(name)
+            if (source := _choose_source(running, current)) is None:
+                return
+            others = {other.image_id or "": other for other in running if _is_other_version(other, source)}
+            has_files = (source.image_id, source.target) == (current.image_id, current.target)
+            if has_files and others.keys() >= set(current.kept_images):
                 return
             try:
-                self._refill(source)
+                self._refill(replace(source, kept_images=tuple(others)), others.values())
             except BlockingIOError:
                 _log.warning("volume %s keeps an earlier image's files while one is open for writing", name)
             except OSError as error:
-                raise Invalid(
-                    f"volume {name}: cannot copy the image's {source.target}: {error.strerror}"
-                ) from error
+                problem = f"volume {name}: cannot copy the image's {source.target}: {error.strerror}"
+                if not has_files:
+                    raise Invalid(problem) from error
+                _log.warning("%s", problem)  # leftover files are no reason to fail a task
 
-    def _choose_source(self, name: str, current: Source) -> Source | None:
+    def _list_running(self, name: str) -> list[Source]:
         files = sorted((self._paths.run / "tasks").glob(f"*/{_STARTED}"))
-        running = [source for file in files for source in _read_sources(file) if source.volume == name]
-        candidates = [source for source in running if _takes_over(source, current)] or [
-            source for source in running if source.service == current.service
-        ]
-        return max(candidates, key=lambda source: source.spec_version, default=None)
+        return [source for file in files for source in _read_sources(file) if source.volume == name]
 
-    def _refill(self, source: Source) -> None:
+    def _refill(self, source: Source, others: Iterable[Source]) -> None:
         name = source.volume
         if self._volumes.describe(name).options:  # it has become a mount of other storage
             return
-        self._write_source(replace(source, image_id=None))
+        # Only a refill that has changed something counts as unfinished, so a rollback on a full disk needs no copy.
+        mark_unfinished = partial(self._write_source, replace(source, image_id=None))
         try:
-            with confined.path_in_root(source.lower, source.target, directory=True) as directory:
-                self._files(name).refill(directory)
+            with ExitStack() as stack:
+                directory = stack.enter_context(_open_directory(source))
+                other_versions: list[Path] = []
+                for other in others:
+                    with suppress(OSError):  # an image that is gone has no pages
+                        other_versions.append(stack.enter_context(_open_directory(other)))
+                self._files(name).refill(directory, other_versions, mark_unfinished)
         except VolumeWritten as written:
             durable.remove(self._source_file(name))
             _log.info(
@@ -195,6 +248,10 @@ class ImageFollower:
 
     def _write_source(self, source: Source) -> None:
         durable.write(self._source_file(source.volume), json.dumps(asdict(source)).encode())
+
+
+def _open_directory(source: Source) -> AbstractContextManager[Path]:
+    return confined.path_in_root(source.lower, source.target, directory=True)
 
 
 def _read_sources(file: Path) -> Sequence[Source]:

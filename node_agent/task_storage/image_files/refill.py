@@ -10,7 +10,7 @@ import os
 import posixpath
 import signal
 import stat
-from collections.abc import Collection, Generator, Iterator, Mapping
+from collections.abc import Callable, Collection, Generator, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import asdict, dataclass
 from functools import partial
@@ -62,14 +62,20 @@ class ImageFiles:
         """Return whether the volume has the names, sizes and times of `source`. It stops at the first difference."""
         count = 0
         for name, status in confined.walk(self._data):
+            if not _has_name(source, name):
+                if self._is_mount_point(name, status):
+                    continue
+                return False
             with _located(source, name) as path:
                 if not stat.S_ISDIR(status.st_mode) and _outline(path.lstat()) != _outline(status):
                     return False
             count += 1
         return count == sum(1 for _ in confined.walk(source))
 
-    def refill(self, source: Path) -> None:
-        """Replace the files with those of `source`. Raises BlockingIOError if one is open for writing."""
+    def refill(self, source: Path, other_versions: Collection[Path], on_change: Callable[[], None]) -> None:
+        """Replace the files with those of `source`, but remove none that one of the `other_versions` has.
+
+        Calls `on_change` before the first change. Raises BlockingIOError if a file is open for writing."""
         remove_tree(self._staged)  # left by a power cut
         if (record := json_records.read(self._record, _Record)) is None:
             raise VolumeWritten(self._record.name)
@@ -81,6 +87,8 @@ class ImageFiles:
             self._check_times(record)
             # Replacing or removing a name would cut off its mount in a running container.
             new |= {name: old[name] for name in self._mount_points if _is_displaced(name, old, new)}
+            new |= _find_kept(old, new, other_versions)
+            on_change()
             entries = {name: _list_states(old.get(name), new.get(name)) for name in old | new}
             self._write(_Record(inode=record.inode, entries=entries, change_times={}))
             self._apply(old, new)
@@ -105,12 +113,12 @@ class ImageFiles:
     def _walk_known(self, known: Collection[str]) -> Iterator[tuple[str, os.stat_result]]:
         """Yield the volume's names, up to the first that is neither `known` nor an empty mount point."""
         for name, status in _walk(self._data):
-            is_mount_point = name in self._mount_points and (
-                stat.S_ISDIR(status.st_mode) or not status.st_size
-            )
-            if name not in known and not is_mount_point:
+            if name not in known and not self._is_mount_point(name, status):
                 raise VolumeWritten(name)
             yield name, status
+
+    def _is_mount_point(self, name: str, status: os.stat_result) -> bool:
+        return name in self._mount_points and (stat.S_ISDIR(status.st_mode) or not status.st_size)
 
     def _check_times(self, record: _Record) -> None:
         if self._data.stat().st_ino != record.inode:
@@ -154,6 +162,25 @@ class ImageFiles:
                 else:
                     _replace_file(path, old[name], staged, name)
         durable.sync_each(partial(confined.sync, self._data), (n for n in staying if _is_directory(old[n])))
+
+
+def _find_kept(
+    old: Mapping[str, str], new: Mapping[str, str], other_versions: Collection[Path]
+) -> dict[str, str]:
+    """Return the entries that the new image lacks, and that another version's pages may still name."""
+    kept: dict[str, str] = {}
+    for name in sorted(old.keys() - new.keys()):
+        parent, base = posixpath.split(name)
+        has_parent = _is_directory(kept.get(parent) or new.get(parent or ".", ""))
+        # No page names a hidden file. Rails would choose among two `.sprockets-manifest-*` files as it starts.
+        if has_parent and not base.startswith(".") and any(_has_name(root, name) for root in other_versions):
+            kept[name] = old[name]
+    return kept
+
+
+def _has_name(root: Path, name: str) -> bool:
+    with confined.located(root, name) as path:
+        return path is not None and os.path.lexists(path)
 
 
 def _replace_file(path: Path, fingerprint: str, staged: Path, name: str) -> None:
