@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from dataclasses import replace
 
-from compose.starter.clues import select
+from compose.starter.clues import Uses, select
 from compose.starter.commands import Command
 from compose.starter.plan import Build, Edit
 from compose.starter.recognition import App
@@ -54,9 +54,10 @@ def _choose_installer(app: App) -> Installer:
 
 def _choose_tools(app: App, lines: Sequence[str]) -> Sequence[str]:
     """Return the packages that these lines of commands and edits name, but that the project does not declare."""
-    declared = {package.name for package in app.code.manifest.packages}
     tools = [
-        tool for tool in app.runtime.tools if tool not in declared and any(tool in line for line in lines)
+        tool
+        for tool, providers in app.runtime.tools.items()
+        if any(tool in line for line in lines) and not app.find([Uses(providers)])
     ]
     if tools:
         app.note("Added packages", ", ".join(tools), None)

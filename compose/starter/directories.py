@@ -3,7 +3,7 @@ unnoticed in a container, which the next deploy replaces."""
 
 import posixpath
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from pathlib import PurePosixPath
 
 from compose.starter.clues import Code, File, Line, fill, select
@@ -17,21 +17,34 @@ _NAMES_UPLOADS = Line(
 _JOINED_PATH = re.compile(
     r"""(?P<beside_file>__dirname *[,+] *)?(?P<parts>(["'][\w./-]+["'] *[,/+] *){0,4}["'`][\w./-]*\buploads/?["'`])"""
 )
+_SQLITE_FILE = Line(
+    r"""[(=:] *["'](\./)?(?P<directory>\w[\w/-]*)/[\w.-]+\.(db|sqlite3?)["']|(?P<flask>instance)_path.*\.(db|sqlite)"""
+)
 _LOGS = Line(r"""["'`](\./)?(?P<name>logs?)(/[\w.%-]+\.log|["'`](?=\)))""", beside="ogg|mkdir|makedirs")
 
 
-def find_data(rows: Sequence[Directory], code: Code) -> Mapping[str, Evidence]:
+def find_data(rows: Sequence[Directory], code: Code, *, with_sqlite: bool) -> dict[str, Evidence]:
     """Return the directories that need a volume. A relative path is in the project."""
     found = {posixpath.normpath(fill(row.path, place, code.tree)): place for row, place in select(rows, code)}
     sources = (PurePosixPath(place.file) for place in File(*code.sources).find(code))
     with_code = {directory for path in sources for directory in path.parents}
-    for path, place in _find_uploads(code).items():
+    named = _find_uploads(code)
+    for place in _SQLITE_FILE.find(code) if with_sqlite else ():
+        if place.groups["directory"]:
+            named.setdefault(place.groups["directory"], place)
+    for path, place in named.items():
         directory = PurePosixPath(path)
         if directory not in with_code and not any(
             str(above) in found for above in (directory, *directory.parents)
         ):
             found[path] = place
     return found
+
+
+def holds_sqlite(data: Collection[str], code: Code) -> bool:
+    """Return whether the code puts SQLite's files into these directories."""
+    names = {place.groups["directory"] or place.groups["flask"] for place in _SQLITE_FILE.find(code)}
+    return bool(names) and all(any(f"/{path}".endswith(f"/{name}") for path in data) for name in names)
 
 
 def _find_uploads(code: Code) -> dict[str, Evidence]:

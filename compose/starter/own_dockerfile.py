@@ -26,9 +26,23 @@ class OwnDockerfile:
     user_place: Evidence | None = None
     ports: Sequence[int] = ()
     volumes: Sequence[str] = ()
-    command: str | None = None
+    entrypoint: Sequence[str] = ()
+    arguments: Sequence[str] = ()
+    """Those of CMD."""
     has_health_check: bool = False
     variables: Mapping[str, str] = field(default_factory=dict[str, str])
+
+    @property
+    def command(self) -> Sequence[str]:
+        return [*self.entrypoint, *self.arguments]
+
+    @property
+    def runs_other_commands(self) -> bool:
+        """Whether a service's `command` would run. Most entrypoints that hand over to it say so in their name."""
+        hands_over = bool(self.arguments) and bool(
+            re.search("entrypoint|tini|dumb-init", " ".join(self.entrypoint))
+        )
+        return hands_over or not self.entrypoint
 
 
 def read_own_dockerfile(tree: SourceTree) -> OwnDockerfile | None:
@@ -44,7 +58,11 @@ def read_own_dockerfile(tree: SourceTree) -> OwnDockerfile | None:
         if step.onbuild or step.keyword in ("RUN", "COPY", "ADD"):
             continue
         if step.keyword in ("CMD", "ENTRYPOINT"):
-            stage = replace(stage, command=" ".join(exec_form(step.arguments) or [step.arguments]))
+            words = exec_form(step.arguments)
+            words = ["/bin/sh", "-c", step.arguments] if words is None else words
+            stage = (
+                replace(stage, arguments=words) if step.keyword == "CMD" else replace(stage, entrypoint=words)
+            )
         elif step.keyword == "HEALTHCHECK":
             stage = replace(stage, has_health_check=step.arguments.upper() != "NONE")
         elif words := [

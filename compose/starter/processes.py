@@ -86,7 +86,7 @@ def _adapt(app: App, command: Command) -> Command:
 def _choose_port(app: App, web: Command | None) -> int:
     """Unless its own Dockerfile exposes one, the app gets the port as PORT too. So one from its code is right."""
     own = app.dockerfile
-    line = web.line if web else (own and own.command) or ""
+    line = web.line if web else " ".join(own.command if own else ())
     if own and own.ports:
         port, source = own.ports[0], own.name
     elif named := re.search(_PORT_IN_COMMAND, line):

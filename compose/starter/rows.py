@@ -80,7 +80,7 @@ class Directory:
 
 @dataclass(frozen=True, slots=True)
 class Setting:
-    """A variable that makes the app use its settings for production."""
+    """A variable that tells the app where its settings or files are. The first row for a name counts."""
 
     when: Sequence[Clue]
     name: str
@@ -156,8 +156,8 @@ class Runtime:
     installers: Sequence[Installer] = ()
     install_needs_sources: Sequence[Clue] = ()
     """If one of these holds, the dependencies cannot be installed from the manifests alone."""
-    tools: Sequence[str] = ()
-    """Packages that the image adds if a command or an edit needs them, and the project does not declare them."""
+    tools: Mapping[str, str] = field(default_factory=dict[str, str])
+    """Packages that the image adds if a command or an edit names them, each with the dependencies that bring it."""
     build_steps: Sequence[Step] = ()
     libraries: Sequence[Library] = ()
     migrations: Sequence[Step] = ()

@@ -14,7 +14,7 @@ from compose.starter.processes import choose_processes
 from compose.starter.recognition import App, recognize
 from compose.starter.rows import SQLITE_DIRECTORY, Driver, Store
 from compose.starter.source_tree import Evidence, SourceTree
-from compose.starter.variables import Variables, choose_variables, find_names_in
+from compose.starter.variables import Variables, choose_variables, find_names_in, reads_address
 
 _SITE_PORT = 8080
 _HEALTH_ROUTE = Line(r"""["'](GET )?(?P<path>/(healthz?|health-?check|up))/?["']""")
@@ -56,10 +56,8 @@ def _plan_site(app: App, site: str, domain: str | None) -> Plan:
 
 
 def _plan_server(app: App, domain: str | None) -> Plan:
-    processes, drivers = choose_processes(app), _choose_drivers(app)
-    data = directories.find_data(app.runtime.data, app.code)
-    if app.dockerfile and app.dockerfile.directory == "/":  # only its base image knows where the app is
-        data = {path: place for path, place in data.items() if path.startswith("/")}
+    processes = choose_processes(app)
+    drivers, data = _choose_storage(app)
     volumes = _choose_volumes(app, data, drivers)
     edits = find_edits(app, drivers, processes.commands, has_domain=domain is not None)
     variables = _choose_variables(app, drivers, edits, domain)
@@ -107,15 +105,23 @@ def _choose_health_path(app: App) -> str:
     return "/"
 
 
-def _choose_drivers(app: App) -> dict[Driver, Evidence]:
-    drivers: dict[Driver, Evidence] = {}
+def _choose_storage(app: App) -> tuple[dict[Driver, Evidence], dict[str, Evidence]]:
+    """Return the stores that the app has to connect to, and the directories that need a volume."""
+    chosen: dict[Store, tuple[Driver, Evidence]] = {}
     for driver, place in select(app.runtime.drivers, app.code):
-        stores = {known.store for known in drivers}
-        # Projects with both use SQLite in development.
-        if driver.store not in stores and not (driver.store is Store.SQLITE and Store.POSTGRESQL in stores):
-            drivers[driver] = place
-            app.note(driver.store, f"new and empty, at {driver.store.variable}", place)
-    return drivers
+        chosen.setdefault(driver.store, (driver, place))
+    if Store.POSTGRESQL in chosen:
+        chosen.pop(Store.SQLITE, None)  # projects with both use SQLite in development
+    for store, (_, place) in chosen.items():
+        app.note(store, "new and empty", place)
+
+    has_fixed_path = Store.SQLITE in chosen and not reads_address(Store.SQLITE, app.read_variables)
+    data = directories.find_data(app.runtime.data, app.code, with_sqlite=has_fixed_path)
+    if app.dockerfile and app.dockerfile.directory == "/":  # only its base image knows where the app is
+        data = {path: place for path, place in data.items() if path.startswith("/")}
+    if has_fixed_path and directories.holds_sqlite(data, app.code):
+        del chosen[Store.SQLITE]  # it lasts where it is
+    return dict(chosen.values()), data
 
 
 def _choose_volumes(app: App, data: Mapping[str, Evidence], drivers: Iterable[Driver]) -> dict[str, str]:
@@ -149,7 +155,9 @@ def _choose_variables(
     read = app.read_variables | find_names_in(edit.code or "" for edit in edits)
     read.update(app.framework.variables if app.framework else ())
     variables = choose_variables(app.code, read, {driver.store: driver.url for driver in drivers}, domain)
-    settings = {row.name: app.fill(row.value, place) for row, place in select(app.runtime.settings, app.code)}
+    settings: dict[str, str] = {}
+    for row, place in select(app.runtime.settings, app.code):
+        settings.setdefault(row.name, app.fill(row.value, place))
     variables = variables.with_values(settings)
     _note_variables(app, variables)
     return variables

@@ -20,7 +20,10 @@ _READS = (
     Line(_SETTINGS_FIELD, beside=r"\(BaseSettings\)"),
     Line(rf"\$\{{?{_NAME}", "Procfile"),
 )
-_READS_DATABASE_URL = Line(r"dj_database_url\.config\(|env\.db(_url)?\(|django_heroku\.settings")
+_READ_BY_LIBRARIES = {
+    "DATABASE_URL": Line(r"dj_database_url\.config\(|env\.db(_url)?\(|django_heroku\.settings"),
+    "RQ_REDIS_URL": Line(r"\brq worker", "Procfile"),
+}
 _REQUIRED = (
     Line(
         rf"""(environ\[|\b(env|config)(\.int|\.str)?\(|fetch_env!\()["']{_NAME}["'][])](?! *=)""",
@@ -96,8 +99,9 @@ class Variables:
 
 
 def find_read_names(code: Code) -> set[str]:
-    names = _find_names(_READS, code)
-    return names | {"DATABASE_URL"} if any(_READS_DATABASE_URL.find(code)) else names
+    return _find_names(_READS, code) | {
+        name for name, clue in _READ_BY_LIBRARIES.items() if any(clue.find(code))
+    }
 
 
 def find_names_in(lines: Iterable[str]) -> set[str]:
@@ -180,6 +184,7 @@ def _list_known_values(urls: Mapping[Store, str], domain: str | None) -> dict[st
             _REDIS_URL: url,
             "REDIS_PASSWORD": PASSWORDS["redis"],
             "REDIS_HOST": "redis",
+            "RQ_REDIS_URL": url,
             "REDIS_PORT": "6379",
         }
     return values

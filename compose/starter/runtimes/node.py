@@ -92,6 +92,7 @@ _NO_DEVELOPMENT_SERVER = (
 )
 _KEEPS_DATA = r"(?!.*(rollback|reset|drop|undo|down|fresh|force|seed|\bdev\b))"
 """A script that starts the database afresh must never run before a release."""
+_DRIZZLE = File("drizzle.config.*")
 _SERVER = Uses("express|koa|fastify|hono|@hapi/hapi|restify")
 _SITE = (Script("build"), Without(_SERVER))
 
@@ -187,6 +188,12 @@ _DRIVERS = [
 
 _EDITS = [
     EditRule(
+        _DRIZZLE,
+        "A release runs the project's migrations, and it has none. Now, and after each change of the schema, run:",
+        "npx drizzle-kit generate",
+        when=[Without(File("**/*.sql"))],
+    ),
+    EditRule(
         Line(r'"workspaces"|^packages:\n +- (?!\W?\.\W?$)', "package.json", "pnpm-workspace.yaml"),
         "The databases and variables of the workspace's packages are not set up. Add them to compose.yml.",
     ),
@@ -205,7 +212,7 @@ _EDITS = [
     ),
     EditRule(
         Line("@sveltejs/adapter-auto", "svelte.config.*", "vite.config.*"),
-        "This adapter builds no server. Add this package to your dependencies, and import it instead:",
+        "This adapter builds no server. Add a version of this that fits your SvelteKit, and import it instead:",
         "@sveltejs/adapter-node",
     ),
     EditRule(
@@ -254,8 +261,7 @@ NODE = Runtime(
         Step([File(*_PRISMA_SCHEMA), _has("prisma")], "npx prisma db push"),
         Step([Script("migrate", _KEEPS_DATA)], "npm run migrate"),
         Step([Script("db:migrate", _KEEPS_DATA), File("**/*.sql", "**/migrations")], "npm run db:migrate"),
-        Step([File("drizzle.config.*"), _has("drizzle-kit"), File("**/*.sql")], "npx drizzle-kit migrate"),
-        Step([File("drizzle.config.*"), _has("drizzle-kit")], "npx drizzle-kit push"),
+        Step([_DRIZZLE, _has("drizzle-kit")], "npx drizzle-kit migrate"),
         Step([File("knexfile.*"), File("**/migrations")], "npx knex migrate:latest"),
         Step([_has("sequelize-cli"), File("**/migrations")], "npx sequelize-cli db:migrate"),
         Step([_has("node-pg-migrate")], "npx node-pg-migrate up"),

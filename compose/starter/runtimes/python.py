@@ -234,6 +234,14 @@ _EDITS = [
         "Gunicorn serves no WebSockets. Make the Dockerfile's CMD an ASGI server, such as Daphne.",
         when=[Without(File("Procfile"))],
     ),
+    *(
+        EditRule(
+            Line(rf"""command\(["']{name}["']""", beside="flask"),
+            "Nothing runs this command, as it may erase data. To create the tables, once:",
+            f"pyswarm deploy --detach && pyswarm stack run web -- flask {name}",
+        )
+        for name in ("init-db", "init_db", "initdb", "create-db", "create_db")
+    ),
     UNBUILT_ASSETS,
     EditRule(
         Line(
@@ -299,7 +307,11 @@ PYTHON = Runtime(
         File("requirements"),
         Line(r"\{ *path *=|^dynamic *=.*dependencies", "pyproject.toml"),
     ],
-    tools=["gunicorn", "uvicorn", "whitenoise"],
+    tools={
+        "gunicorn": "gunicorn",
+        "uvicorn": r"uvicorn|fastapi\[(standard.*|all)]",
+        "whitenoise": "whitenoise",
+    },
     build_steps=[
         Step([_DJANGO, _STATIC_FILES], "python {path} collectstatic --noinput"),
         Step([File("mkdocs.yml"), Uses("mkdocs.*"), Without(Uses("django|fastapi|flask"))], "mkdocs build"),
@@ -310,10 +322,7 @@ PYTHON = Runtime(
     ],
     migrations=[
         Step([_DJANGO], "python {path} migrate --noinput"),
-        *(
-            Step([app, Uses("flask-migrate"), File("migrations")], "flask --app {module}:{app} db upgrade")
-            for app in (*_FLASK_APPS, _FLASK_FACTORY)
-        ),
+        Step([File("migrations"), Uses("flask-migrate")], "flask db upgrade"),
         Step([File("alembic.ini"), Uses("alembic")], "alembic upgrade head"),
     ],
     drivers=_DRIVERS,
@@ -322,6 +331,7 @@ PYTHON = Runtime(
         Directory([Line(r"\bFlask\("), Line("instance_path")], "{import_root}/instance"),
     ],
     settings=[
+        *(Setting([app, _FLASK], "FLASK_APP", "{module}:{app}") for app in (*_FLASK_APPS, _FLASK_FACTORY)),
         Setting([_PRODUCTION_SETTINGS, _DJANGO], "DJANGO_SETTINGS_MODULE", "{module}"),
         Setting([_MEDIA_ROOT], "MEDIA_ROOT", "/uploads"),
     ],

@@ -198,7 +198,11 @@ def test_only_values_that_can_be_right_in_production_are_passed(tmp_path):
 def test_pydantics_settings_count_as_variables(tmp_path):
     settings = "class Settings(BaseSettings):\n    secret_key: str = 'changethis'\n    mail_from: str\n"
     environment = Written(tmp_path, FLASK | {"config.py": settings}).web["environment"]
-    assert environment == {"SECRET_KEY": "made-for-STACK_SECRET_KEY", "MAIL_FROM": None}
+    assert environment == {
+        "FLASK_APP": "app:app",
+        "SECRET_KEY": "made-for-STACK_SECRET_KEY",
+        "MAIL_FROM": None,
+    }
 
 
 def test_pages_get_the_values_for_production(tmp_path):
@@ -252,6 +256,35 @@ def test_a_start_command_is_adapted_to_the_image(tmp_path, start, command, steps
 def test_a_script_that_resets_the_database_never_runs_before_a_release(tmp_path):
     scripts = {"start": "node a.js", "migrate": "knex migrate:rollback --all && knex migrate:latest"}
     assert Written(tmp_path, {"package.json": package(scripts=scripts)}).plan.release is None
+
+
+def test_a_server_as_entrypoint_does_not_swallow_the_other_commands(tmp_path):
+    files = {"Dockerfile": 'FROM python\nENTRYPOINT ["./boot.sh"]\n', "Procfile": "worker: rq worker\n"}
+    services = Written(tmp_path, FLASK | files | {"requirements.txt": "flask\nrq"}).services
+    assert [(services[name]["entrypoint"], services[name]["command"]) for name in ("web", "worker")] == [
+        ([], ["./boot.sh"]),
+        ([], ["rq", "worker"]),
+    ]
+    assert services["worker"]["environment"]["RQ_REDIS_URL"].endswith("@redis:6379")
+
+
+@pytest.mark.parametrize(
+    ("beside", "volumes", "edits"), [("README", ["/app/var/db"], 0), ("index.js", ["/data"], 1)]
+)
+def test_sqlite_stays_in_a_directory_of_its_own(tmp_path, beside, volumes, edits):
+    files = {"a.js": "require('node:sqlite').open('./var/db/todos.db')", f"var/db/{beside}": ""}
+    app = Written(tmp_path, NODE | files)
+    assert (app.volumes, len(app.edits)) == (volumes, edits)
+
+
+def test_drizzle_gets_a_database_and_is_asked_for_migrations(tmp_path):
+    files = {
+        "package.json": package(development="@sveltejs/kit postgres drizzle-kit"),
+        "drizzle.config.ts": "process.env.DATABASE_URL",
+    }
+    app = Written(tmp_path, files)
+    assert "db" in app.services and app.plan.release == ["drizzle-kit", "migrate"]
+    assert [edit.code for edit in app.plan.edits] == ["npx drizzle-kit generate"]
 
 
 def test_a_procfiles_text_stays_text(tmp_path):
