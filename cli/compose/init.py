@@ -131,7 +131,9 @@ def _describe_choices(choices: Sequence[Choice]) -> list[str]:
 
 
 def _describe_edits(edits: Sequence[Edit]) -> list[str]:
-    lines = ["", "The app needs these edits:"] if edits else []
+    lines = (
+        ["", "The app needs these edits. In this order, none shifts the line of the next:"] if edits else []
+    )
     for edit in edits:
         place = f"{edit.file}:{edit.line}" if edit.line else edit.file
         lines.append(paragraph(f"{place}: {edit.advice}", "  ", "    "))

@@ -8,7 +8,7 @@ from compose.starter.commands import Command
 from compose.starter.plan import Build, Edit
 from compose.starter.recognition import App
 from compose.starter.rows import Installer
-from compose.starter.versions import choose_version
+from compose.starter.versions import choose_version, is_older
 from pyswarm.errors import Invalid
 
 
@@ -32,13 +32,18 @@ def plan_build(app: App, commands: Sequence[Command], edits: Sequence[Edit]) -> 
 
 
 def _choose_version(app: App) -> str:
-    for statement in app.runtime.version_statements:
-        for place in statement.find(app.code):
-            if version := choose_version(place.groups["version"], app.runtime.versions):
-                app.note("Version", version, place)
-                return version
-    app.note("Version", app.runtime.versions[0], None)
-    return app.runtime.versions[0]
+    preferred, pin = app.runtime.versions, None
+    if found := next(select(app.runtime.ceilings, app.code), None):
+        ceiling, pin = found
+        preferred = [version for version in preferred if not is_older(ceiling.version, version)]
+    statements = (place for statement in app.runtime.version_statements for place in statement.find(app.code))
+    stated = ((choose_version(place.groups["version"], preferred), place) for place in statements)
+    version, source = next(((version, place) for version, place in stated if version), (preferred[0], None))
+    if pin and version == preferred[0]:
+        app.note("Version", f"{version}, the newest for {pin.groups['name']} {pin.groups['version']}", pin)
+    else:
+        app.note("Version", version, source)
+    return version
 
 
 def _choose_installer(app: App) -> Installer:

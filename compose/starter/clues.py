@@ -1,7 +1,7 @@
 """The conditions with which a row says to which projects it applies."""
 
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import PurePosixPath
 from typing import Protocol
@@ -9,6 +9,7 @@ from typing import Protocol
 from compose.starter.commands import resolve_scripts
 from compose.starter.manifests import Manifest
 from compose.starter.source_tree import Evidence, SourceTree
+from compose.starter.versions import is_older
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,6 +60,20 @@ class Uses:
             counts = self.also_in_development or not package.is_for_development
             if counts and re.fullmatch(self.pattern, package.name):
                 yield package.declared
+
+
+@dataclass(frozen=True, slots=True)
+class PinnedBelow:
+    """A requirements or lock file fixes a Python package at a release before the given one."""
+
+    releases: Mapping[str, str]
+
+    def find(self, code: Code) -> Iterator[Evidence]:
+        pin = r"""^(name = ")?(?P<name>[\w.-]+)(\[.*])?( *== *|"\nversion = ")(?P<version>\d{1,9}(\.\d{1,9})*)"""
+        for place in code.tree.search(("*.lock", "*requirements*.txt", "requirements/*.txt"), pin):
+            release = self.releases.get(place.groups["name"].lower().replace("_", "-"))
+            if release and is_older(f"{place.groups['version']}.0.0", release):
+                yield place
 
 
 @dataclass(frozen=True, slots=True)

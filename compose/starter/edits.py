@@ -1,5 +1,6 @@
 """Finds the lines of an app that have to change before it works in production."""
 
+import math
 import re
 from collections.abc import Iterable, Iterator, Mapping
 
@@ -50,8 +51,12 @@ def find_edits(
             edits += _connect(driver, place, app.code)
     if not app.dockerfile:
         edits += _check_commands(commands)
-    edits = sorted(dict.fromkeys(edits), key=lambda edit: (edit.file, edit.line or 0))
-    return [*edits, *_find_missing_imports(edits, app.code)]
+    return [*dict.fromkeys(edits), *_find_missing_imports(edits, app.code)]
+
+
+def order_edits(edits: Iterable[Edit]) -> list[Edit]:
+    """Each file's edits go from its end to its start, so that making one shifts no line of the next."""
+    return sorted(edits, key=lambda edit: (edit.file, -(edit.line or math.inf)))
 
 
 def _find(rule: EditRule, code: Code) -> list[Evidence]:

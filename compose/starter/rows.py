@@ -63,6 +63,14 @@ class Step:
 
 
 @dataclass(frozen=True, slots=True)
+class Ceiling:
+    """The newest version of the runtime with which the project's pinned packages work."""
+
+    when: Sequence[Clue]
+    version: str
+
+
+@dataclass(frozen=True, slots=True)
 class Library:
     """A Debian package that the app needs at run time."""
 
@@ -153,6 +161,8 @@ class Runtime:
     versions: Sequence[str] = ()
     """The series of its official image, the default first."""
     version_statements: Sequence[Line] = ()
+    ceilings: Sequence[Ceiling] = ()
+    """The lowest first."""
     installers: Sequence[Installer] = ()
     install_needs_sources: Sequence[Clue] = ()
     """If one of these holds, the dependencies cannot be installed from the manifests alone."""

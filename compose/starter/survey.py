@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from compose.starter import directories, ignoring
 from compose.starter.building import plan_build
 from compose.starter.clues import Line, select
-from compose.starter.edits import find_edits
+from compose.starter.edits import find_edits, order_edits
 from compose.starter.own_dockerfile import OwnDockerfile
 from compose.starter.plan import Edit, NewDockerfile, Plan
 from compose.starter.processes import choose_processes
@@ -92,7 +92,7 @@ def _plan_server(app: App, domain: str | None) -> Plan:
         variables=variables,
         ignored=ignored,
         choices=app.choices,
-        edits=edits,
+        edits=order_edits(edits),
     )
 
 
@@ -172,6 +172,8 @@ def _note_variables(app: App, variables: Variables) -> None:
         app.note("Your variables", ", ".join(dict.fromkeys(stored)), "`pyswarm stack env set`, or else .env")
     if copied := [name for name, value in variables.build_arguments.items() if value is not None]:
         app.note("Copied values", ", ".join(copied), ".env.production")
+    if variables.unset:
+        app.note("Left unset", ", ".join(variables.unset), "the code, which reads them")
 
 
 def _ask_for_values(variables: Variables) -> Iterator[Edit]:
@@ -189,14 +191,14 @@ def _check_own_files(
 ) -> Iterator[Edit]:
     app.note("User", own.user or "that of the base image, probably root", own.user_place)
     app.note("Other files", "each deploy discards what the app writes outside volumes", None)
-    for path in volumes:
-        is_in_project = path.startswith(own.directory) and app.tree.has(
-            posixpath.relpath(path, own.directory)
-        )
-        if own.user and own.user_place and not is_in_project and path not in app.tree.read(own.name):
-            command = f"RUN mkdir -p {path} && chown {own.user} {path}"
-            yield Edit(
-                own.name, own.user_place.line, "The app has to own its volume. Above USER, add:", command
-            )
+    missing = " ".join(path for path in volumes if not _is_in_image(path, own, app.tree))
+    if missing and own.user and own.user_place:
+        command = f"RUN mkdir -p {missing} && chown {own.user} {missing}"
+        yield Edit(own.name, own.user_place.line, "The app has to own its volumes. Above USER, add:", command)
     if patterns := ignoring.find_unignored(private, app.tree, own.name):
-        yield Edit(".dockerignore", None, "Private files would enter the image. Add:", "\n".join(patterns))
+        yield Edit(".dockerignore", None, "Private files could enter the image. Add:", "\n".join(patterns))
+
+
+def _is_in_image(path: str, own: OwnDockerfile, tree: SourceTree) -> bool:
+    is_in_project = path.startswith(own.directory) and tree.has(posixpath.relpath(path, own.directory))
+    return is_in_project or path in tree.read(own.name)

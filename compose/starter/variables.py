@@ -46,7 +46,7 @@ _FOR_BROWSERS = r"(NEXT_PUBLIC|VITE|REACT_APP|PUBLIC|GATSBY|VUE_APP)_\w+"
 _DATABASE = "(DB|DATABASE|SQL|POSTGRES(QL)?|PG)_?"
 _DATABASE_URL = rf"(SQLALCHEMY_)?{_DATABASE}(UR[LI]|DSN|CONNECTION_STRING)|DIRECT_URL"
 _DATABASE_PASSWORD = rf"{_DATABASE}PASS(WORD)?"
-_SQLITE_PATH = "(DB|DATABASE|SQLITE(_DB)?)_(PATH|FILE(_?NAME)?)"
+_SQLITE_PATH = "(DB|DATABASE|SQLITE(_DB)?)_(PATH|LOCATION|FILE(_?NAME)?)"
 _REDIS_URL = "REDIS_UR[LI]|(CELERY_)?(BROKER_URL|RESULT_BACKEND)|CACHE_URL"
 _ADDRESSES = {
     Store.POSTGRESQL: f"{_DATABASE_URL}|{_DATABASE_PASSWORD}",
@@ -70,6 +70,8 @@ class Variables:
     """None if the value is passed."""
     withheld: Sequence[str]
     """They are not passed, because `.env` would give production their values for development."""
+    unset: Sequence[str] = ()
+    """The app reads these too, and may have defaults for them."""
     required: Collection[str] = ()
     """The app may not load without these, so its build steps need them too."""
 
@@ -91,7 +93,8 @@ class Variables:
 
     def with_values(self, values: Mapping[str, str]) -> Variables:
         passed = [name for name in self.passed if name not in values]
-        return replace(self, values={**self.values, **values}, passed=passed)
+        unset = [name for name in self.unset if name not in values]
+        return replace(self, values={**self.values, **values}, passed=passed, unset=unset)
 
     def for_site(self) -> Variables:
         withheld = [name for name in self.withheld if re.fullmatch(_FOR_BROWSERS, name)]
@@ -147,6 +150,11 @@ def choose_variables(
         passed=passed,
         build_arguments={**{name: None for name in passed if name in for_browsers}, **copied},
         withheld=[name for name in unknown if name in local],
+        unset=sorted(
+            name
+            for name in set(read) - values.keys() - wanted - copied.keys()
+            if not re.fullmatch(_NEVER_PASSED, name)
+        ),
         required=required.intersection(unknown) - for_browsers,
     )
 

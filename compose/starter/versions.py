@@ -33,6 +33,10 @@ def choose_version(statement: str, preferred: Sequence[str]) -> str | None:
     return ".".join(named.split(".")[: len(_numbers(preferred[0]))])
 
 
+def is_older(version: str, other: str) -> bool:
+    return _numbers(version) < _numbers(other)
+
+
 def _numbers(version: str) -> _Version:
     return tuple(map(int, version.split(".")))
 

@@ -81,7 +81,7 @@ GO = Runtime(
     ],
     edits=[
         EditRule(
-            Line(r'(ListenAndServe|Run|Start|Listen)\("(localhost|127\.0\.0\.1):'),
+            Line(r'(Serve|Run|Start|[lL]isten|[aA]ddr\b).{0,40}?"(localhost|127\.0\.0\.1):(?!6379|5432)'),
             "No request from outside reaches this address. Leave out the host before the colon.",
         ),
         UNBUILT_ASSETS,

@@ -93,11 +93,14 @@ _NO_DEVELOPMENT_SERVER = (
 _KEEPS_DATA = r"(?!.*(rollback|reset|drop|undo|down|fresh|force|seed|\bdev\b))"
 """A script that starts the database afresh must never run before a release."""
 _DRIZZLE = File("drizzle.config.*")
+_NEXT_EXPORT = Line(r"""output:\s*["']export""", "next.config.*")
+_DIRECTORY = r"""["'](\./)?(?P<site>\w[\w/-]*)"""
 _SERVER = Uses("express|koa|fastify|hono|@hapi/hapi|restify")
 _SITE = (Script("build"), Without(_SERVER))
 
 _FRAMEWORKS = [
-    Framework("Next.js", [Line(r"""output:\s*["']export""", "next.config.*"), _has("next")], site="out"),
+    Framework("Next.js", [Line(rf"distDir:\s*{_DIRECTORY}", "next.config.*"), _NEXT_EXPORT], site="{site}"),
+    Framework("Next.js", [_NEXT_EXPORT], site="out"),
     Framework("Next.js", [_has("next"), Script("start", "node ")], "npm start", scratch=[".next"]),
     Framework("Next.js", [_has("next")], "next start", scratch=[".next"]),
     Framework("Nuxt", [_has("nuxt"), Without(Script("start"))], "node .output/server/index.mjs"),
@@ -120,7 +123,7 @@ _FRAMEWORKS = [
     Framework("Astro", [_has("astro"), *_SITE], site="dist"),
     Framework(
         "Vite",
-        [Line(r"""outDir:\s*["'](?P<site>\w[\w/-]*)""", "vite.config.*"), *_SITE],
+        [Line(rf"outDir:\s*{_DIRECTORY}", "vite.config.*"), *_SITE],
         site="{site}",
         is_single_page=True,
     ),
@@ -145,7 +148,7 @@ _READ_SQLITE = [
     EditRule(
         _SQLITE_PATH,
         "Only a database in the volume lasts. Put this before its path:",
-        "process.env.DATABASE_URL ??",
+        "process.env.DATABASE_URL ||",
     )
 ]
 
@@ -223,7 +226,7 @@ _EDITS = [
     EditRule(
         Line(r"""(?i:secret)\s*:\s*["']"""),
         "Whoever reads the code could forge sessions. Put this before the value:",
-        "process.env.SESSION_SECRET ??",
+        "process.env.SESSION_SECRET ||",
         when=[Uses("express-session|cookie-session")],
     ),
 ]

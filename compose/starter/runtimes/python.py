@@ -1,11 +1,12 @@
 """Python projects."""
 
-from compose.starter.clues import File, Line, Uses, Without
+from compose.starter.clues import File, Line, PinnedBelow, Uses, Without
 from compose.starter.manifests import REQUIREMENTS, read_python_manifests
 from compose.starter.rows import (
     REDIS_URL,
     SQLITE_FILE,
     UNBUILT_ASSETS,
+    Ceiling,
     Directory,
     Driver,
     EditRule,
@@ -49,6 +50,33 @@ _INSTALLERS = [
         files=["pyproject.toml"],
         environment=_UV_SETTINGS,
     ),
+]
+
+_FIRST_RELEASES = {
+    "aiohttp": ("3.8.2", "3.9.0", "3.10.5", "3.13.0"),
+    "asyncpg": ("0.27.0", "0.29.0", "0.30.0", "0.31.0"),
+    "cffi": ("1.15.1", "1.16.0", "1.17.0", "2.0.0"),
+    "django": ("4.1.3", "4.2.8", "5.1.3", "5.2.8"),
+    "greenlet": ("1.1.3", "3.0.0", "3.1.0", "3.2.3"),
+    "gunicorn": ("0", "21.0.0", "21.0.0", "21.0.0"),
+    "lxml": ("4.9.1", "4.9.3", "5.3.0", "6.0.1"),
+    "markupsafe": ("2.1.2", "2.1.3", "3.0.0", "3.0.3"),
+    "numpy": ("1.23.2", "1.26.0", "2.1.0", "2.3.2"),
+    "pandas": ("1.5.0", "2.1.1", "2.2.3", "2.3.3"),
+    "pillow": ("9.2.0", "10.0.0", "10.4.0", "11.3.0"),
+    "psycopg": ("3.1.4", "3.1.12", "3.2.2", "3.2.10"),
+    "psycopg2": ("2.9.5", "2.9.9", "2.9.10", "2.9.11"),
+    "psycopg2-binary": ("2.9.5", "2.9.9", "2.9.10", "2.9.11"),
+    "pydantic": ("1.10.0", "2.0.0", "2.8.0", "2.12.0"),
+    "pyyaml": ("6.0", "6.0.1", "6.0.2", "6.0.3"),
+    "sqlalchemy": ("1.4.0", "1.4.0", "2.0.31", "2.0.41"),
+    "uvloop": ("0.17.0", "0.18.0", "0.21.0", "0.22.1"),
+    "werkzeug": ("0", "0", "0", "2.3.7"),
+}
+"""The first release of common packages for Python 3.11, 3.12, 3.13 and 3.14. For a compiled one, that has a wheel."""
+_CEILINGS = [
+    Ceiling([PinnedBelow({name: releases[index] for name, releases in _FIRST_RELEASES.items()})], version)
+    for index, version in enumerate(("3.10", "3.11", "3.12", "3.13"))
 ]
 
 _DJANGO = Line("DJANGO_SETTINGS_MODULE", "**/manage.py")
@@ -154,6 +182,9 @@ _DRIVERS = [
         Store.SQLITE, [Line(r"sqlite:///|^import (aio)?sqlite|SqliteDatabase")], _SQLITE_URL, _READ_SQLITE
     ),
     Driver(
+        Store.SQLITE, [_SQLALCHEMY, Without(Uses(".*(mysql|maria|odbc|oracle).*"))], _SQLITE_URL, _READ_SQLITE
+    ),
+    Driver(
         Store.REDIS,
         [Uses(r"redis|rq|arq|(django|flask|channels)-(redis|rq)|.*\[redis]")],
         REDIS_URL,
@@ -242,6 +273,17 @@ _EDITS = [
         )
         for name in ("init-db", "init_db", "initdb", "create-db", "create_db")
     ),
+    EditRule(
+        Line(r"^\w+ *= *SQLAlchemy\(|^(\w+ *= *declarative_base\(|class \w+\(DeclarativeBase)"),
+        "Nothing seems to create the tables in the new database. Add migrations, or call create_all() at the start.",
+        when=[Without(Line("create_all")), Without(Uses("alembic|flask-migrate"))],
+    ),
+    EditRule(
+        Line(r"^RUN .*collectstatic", "Dockerfile"),
+        "This runs with other settings than production. Before the command, set SECRET_KEY=unused, and "
+        "DJANGO_SETTINGS_MODULE as in compose.yml.",
+        when=[_PRODUCTION_SETTINGS, Without(Line("DJANGO_SETTINGS_MODULE|--settings", "Dockerfile"))],
+    ),
     UNBUILT_ASSETS,
     EditRule(
         Line(
@@ -301,6 +343,7 @@ PYTHON = Runtime(
         Line(r"""^(requires-)?python *= *["'](?P<version>[^"']+)""", "pyproject.toml"),
         Line(r"^version(_info)? *= *(?P<version>.+)", ".venv/pyvenv.cfg", "venv/pyvenv.cfg"),
     ],
+    ceilings=_CEILINGS,
     installers=_INSTALLERS,
     install_needs_sources=[
         Line(r"^ *(-[rce]|--requirement|--constraint|--editable|\.)", "requirements.txt"),

@@ -118,15 +118,15 @@ def test_a_dockerfile_excludes_what_the_projects_ignore_file_lets_through(tmp_pa
 def test_files_of_the_project_get_edits_instead(tmp_path):
     app = Written(tmp_path, PROJECTS["phoenix"] | {".dockerignore": ".git\n"})
     assert [(edit.file, edit.line, edit.code) for edit in app.plan.edits] == [
-        ("Dockerfile", 3, "RUN mkdir -p /data && chown nobody /data"),
         (".dockerignore", None, "**/.env*\n**/*.env"),
+        ("Dockerfile", 3, "RUN mkdir -p /data && chown nobody /data"),
     ]
     assert app.web["environment"]["PORT"] == "4000"
 
 
 def test_djangos_edits_name_their_lines_and_get_their_variables(tmp_path):
     app = Written(tmp_path, PROJECTS["django"], "shop.example.com")
-    assert app.edits == [("src/shop/settings.py", line) for line in (3, 4, 5, 8, 10, 11, 12, 1)]
+    assert app.edits == [("src/shop/settings.py", line) for line in (12, 11, 10, 8, 5, 4, 3, 1)]
     assert "django-insecure" not in repr(app.plan.edits)
     assert app.web["environment"]["ALLOWED_HOSTS"] == "shop.example.com"
     assert {"SECRET_KEY", "DB_HOST", "DB_NAME", "DB_USER", "DB_PASSWORD"} < set(app.web["environment"])
@@ -177,6 +177,13 @@ def with_django_setting(old, new):
             ("requirements.txt", 2),
         ),
         (FLASK | {"requirements.txt": "flask\ncelery"}, ("requirements.txt", 2)),
+        (FLASK | {"b.py": "db = SQLAlchemy(app)"}, ("b.py", 1)),
+        (PROJECTS["go"] | {"b.go": 'flag.String("addr", "localhost:8080")'}, ("b.go", 1)),
+        (
+            PROJECTS["django"]
+            | {"src/shop/settings/production.py": "", "Dockerfile": "FROM a\nRUN ./m collectstatic"},
+            ("Dockerfile", 2),
+        ),
         (FLASK | {"Procfile": "web: flask run"}, ("Dockerfile", None)),
     ],
 )
@@ -285,6 +292,25 @@ def test_drizzle_gets_a_database_and_is_asked_for_migrations(tmp_path):
     app = Written(tmp_path, files)
     assert "db" in app.services and app.plan.release == ["drizzle-kit", "migrate"]
     assert [edit.code for edit in app.plan.edits] == ["npx drizzle-kit generate"]
+
+
+@pytest.mark.parametrize(
+    ("files", "version"),
+    [
+        ({"requirements.txt": "Flask==2.3.2\ngunicorn==20.1.0\n"}, "3.11"),
+        ({"requirements.txt": "flask\npsycopg2_binary==2.9.3\n"}, "3.10"),
+        ({"requirements.txt": "flask\npsycopg2_binary>=2.9.3\nDjango==6.1\nPyYAML==6.0.3\n"}, "3.14"),
+        ({"poetry.lock": '[[package]]\nname = "pydantic"\nversion = "2.6.4"\n'}, "3.12"),
+        ({"requirements.txt": "flask\ngunicorn==20.1.0\n", ".python-version": "3.13"}, "3.13"),
+    ],
+)
+def test_old_pins_get_a_python_of_their_time_unless_one_is_stated(tmp_path, files, version):
+    assert Written(tmp_path, FLASK | files).plan.dockerfile.build.version == version
+
+
+def test_an_export_is_served_from_its_own_directory(tmp_path):
+    config = "module.exports = {output: 'export', distDir: '_static'}"
+    assert "/app/_static /site" in Written(tmp_path, PROJECTS["next"] | {"next.config.js": config}).dockerfile
 
 
 def test_a_procfiles_text_stays_text(tmp_path):
