@@ -14,7 +14,7 @@ from pyswarm.plumbing import user_text
 _OTHER_CODE = re.compile(
     r"node_modules|vendor|deps|_build|build|dist|out|site-packages|__pycache__|staticfiles|coverage"
     r"|tests?|__tests__|testdata|e2e|examples?|test_.*|conftest\.py|.*(_test|\.test|\.spec|\.min)\.\w+"
-    r"|(dev|development|local)(_settings)?\.py"
+    r"|(dev|local)(_settings)?\.py"
 )
 """The names of directories and files that hold libraries, build results, tests or settings for development."""
 _PLAIN_NAME = re.compile(r"[\w@][\w@.+-]*", re.ASCII)
