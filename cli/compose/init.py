@@ -68,11 +68,16 @@ def init(directory: Path | None, domain: str | None) -> Result[Initialized]:
     plan = starter.plan
     lead = "After these edits, run" if plan.edits else "Next, run"
     deploy = t"`pyswarm deploy {shlex.quote(str(given.absolute()))}`" if given else t"`pyswarm deploy`"
+    notes = [] if is_dry_run else [advised(t"{lead} " + deploy)]
+    if "compose.yml" not in starter.files:
+        notes.insert(
+            0, "Your Compose file stays as it is: add what it lacks of these services, volumes and variables."
+        )
     return Result(
         message,
         Initialized(files=[*starter.files], choices=plan.choices, edits=plan.edits),
         text="\n".join((message, *_describe_choices(plan.choices), *_describe_edits(plan.edits))),
-        notes=[] if is_dry_run else [advised(t"{lead} " + deploy)],
+        notes=notes,
     )
 
 

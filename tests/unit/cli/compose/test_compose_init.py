@@ -31,7 +31,9 @@ def test_it_says_what_it_chose_and_which_line_to_edit(swarm, app):
 @pytest.mark.parametrize("own", ["Dockerfile", "docker-compose.yml", ".dockerignore"])
 def test_it_writes_only_what_is_missing(swarm, app, own):
     (app / own).write_text("# mine\n")
-    files = json.loads(swarm("compose", "init", "--format", "json").stdout)["files"]
+    answer = json.loads(swarm("compose", "init", "--format", "json").stdout)
+    files = answer["files"]
+    assert ("add what it lacks" in answer["message"]) == (own == "docker-compose.yml")
     assert set(files) == FILES - {own.removeprefix("docker-")} == written(app) - {own}
     assert (app / own).read_text() == "# mine\n"
     assert json.loads(swarm("compose", "init", "--format", "json").stdout)["files"] == []

@@ -113,6 +113,7 @@ def test_a_dockerfile_excludes_what_the_projects_ignore_file_lets_through(tmp_pa
     app = Written(tmp_path, PROJECTS["express"] | PRIVATE | {".dockerignore": ".git\n"})
     assert "--exclude=**/.env* " in app.dockerfile and "--exclude=**/*.sqlite* " in app.dockerfile
     assert "--exclude=.git" not in app.dockerfile
+    assert app.dockerfile.startswith("# syntax=docker/dockerfile:1\n"), "older Dockers lack the option"
 
 
 def test_files_of_the_project_get_edits_instead(tmp_path):
