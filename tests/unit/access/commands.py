@@ -158,6 +158,7 @@ _LINES = """
     compose exec -T web true
     compose export web
     compose images
+    compose init --dry-run
     compose kill --allow-stack --dry-run
     compose logs
     compose ls

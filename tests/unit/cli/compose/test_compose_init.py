@@ -28,6 +28,15 @@ def test_it_says_what_it_chose_and_which_line_to_edit(swarm, app):
     assert "host: shop.example.com" in (app / "compose.yml").read_text()
 
 
+@pytest.mark.parametrize("format", ["text", "json"])
+def test_no_value_of_the_project_is_printed_or_written(swarm, app, format):
+    files = {".env": "MAPS_KEY=marked\nURL=http://marked@localhost\n", "keys.py": "SECRET_KEY = 'marked'\n"}
+    create(app, files)
+    output = swarm("compose", "init", "--format", format).output
+    assert "MAPS_KEY" in output and "keys.py" in output
+    assert "marked" not in "".join((output, *((app / name).read_text() for name in FILES)))
+
+
 @pytest.mark.parametrize("own", ["Dockerfile", "docker-compose.yml", ".dockerignore"])
 def test_it_writes_only_what_is_missing(swarm, app, own):
     (app / own).write_text("# mine\n")
