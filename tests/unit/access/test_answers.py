@@ -90,5 +90,5 @@ async def test_an_unreachable_cluster_is_answered(cluster, tmp_path, monkeypatch
             CliRunner().invoke, Program("pyswarm"), words, "a password that is long"
         )
         answer = read_answer(path, result)
-        if path not in ("stack import", "compose check"):  # they need no cluster
+        if path not in ("stack import", "compose check", "compose init"):  # they need no cluster
             assert (result.exit_code, answer["outcome"]) == (7, "unreachable"), line
